@@ -162,7 +162,7 @@ void MountSession::RaiseReadAhead() const {
   if (options_.read_ahead_kib == 0 || device_.empty()) return;
   std::ofstream file("/sys/class/bdi/" + device_ + "/read_ahead_kb");
   file << options_.read_ahead_kib << std::flush;
-  if (!file) CAIRN_LOG(Info, "the kernel's read-ahead stays as it is: only root may change it");
+  if (!file) CAIRN_LOG(Info, "the kernel's read-ahead stays as it is: only root may change it, where /sys is writable");
 }
 
 bool MountSession::StillMounted() const {

@@ -145,8 +145,8 @@ class ClusterWriter final : public Writer {
 
 class ClusterTree final : public Tree {
  public:
-  explicit ClusterTree(Client* client)
-      : client_(client), caller_(CurrentCaller()), device_(DeviceOfCluster(client->Stats().cluster_id)) {
+  ClusterTree(Client* client, client::Caller caller)
+      : client_(client), caller_(std::move(caller)), device_(DeviceOfCluster(client->Stats().cluster_id)) {
     caller_.umask = ProcessUmask();
   }
 
@@ -347,7 +347,11 @@ class ClusterTree final : public Tree {
 }  // namespace
 
 std::unique_ptr<Tree> MakeClusterTree(client::Client* client) {
-  return std::make_unique<ClusterTree>(client);
+  return MakeClusterTree(client, CurrentCaller());
+}
+
+std::unique_ptr<Tree> MakeClusterTree(client::Client* client, const client::Caller& caller) {
+  return std::make_unique<ClusterTree>(client, caller);
 }
 
 }  // namespace cairn::cli

@@ -116,5 +116,7 @@ class Tree {
 
 std::unique_ptr<Tree> MakeLocalTree();
 std::unique_ptr<Tree> MakeClusterTree(client::Client* client);
+// With the rights of `caller`, whatever those of this process are.
+std::unique_ptr<Tree> MakeClusterTree(client::Client* client, const client::Caller& caller);
 
 }  // namespace cairn::cli

@@ -22,6 +22,8 @@ constexpr std::chrono::seconds kCloneWait{3};  // well within the sidecars' time
 }  // namespace
 
 Status Builder::Build(StoredItem& stored) {
+  // Tells the janitor that it is still wanted.
+  CAIRN_RETURN_IF_ERROR(catalog_.client().SetAttr({}, stored.item.inode, {.mtime_now = true}).status());
   std::shared_future<Status> clone;
   if (const MutexLock lock(mu_); clones_.contains(stored.item.inode)) clone = clones_[stored.item.inode];
   if (!clone.valid()) CAIRN_RETURN_IF_ERROR(Prepare(stored));
@@ -51,11 +53,15 @@ Status Builder::Prepare(StoredItem& stored) const {
   if (!order.policy.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const client::Policy policy, cli::ParsePolicy(order.policy, {}));
     CAIRN_RETURN_IF_ERROR(catalog_.client().SetPolicy({}, stored.item.inode, policy).status());
+    CAIRN_ASSIGN_OR_RETURN(const client::SpaceUsage room, catalog_.client().StatFs(stored.item.inode));
+    if (room.available_bytes == 0)
+      return {StatusCode::kNoSpace,
+              "there is no room for " + order.policy + ": check the labels, disks and quotas"};
   }
   if (order.source.empty() || order.cut_unix_seconds != 0) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const Item source, ParseItemId(order.source, order.source_shelf));
-  if (stored.item.shelf ==
-      kSnapshots) {  // under another policy, it would copy or warm the chunks that they share
+  // Under another policy, a snapshot would copy or warm the chunks that they share.
+  if (stored.item.shelf == kSnapshots) {
     CAIRN_RETURN_IF_ERROR(catalog_.Find(source).status());
     CAIRN_ASSIGN_OR_RETURN(const client::PolicyPair policy, catalog_.client().GetPolicy({}, source.inode));
     CAIRN_RETURN_IF_ERROR(catalog_.client().SetPolicy({}, stored.item.inode, policy.own).status());
@@ -78,7 +84,7 @@ Status Builder::Clone(const StoredItem& stored) const {
   const std::string attempt = "unfinished-" + Uuid::Random().ToString();
   const std::string path = item.Path() + "/" + attempt;
   cli::Progress progress({.out = &std::cerr, .err = &std::cerr}, /*quiet=*/true, "cloned");
-  Status made = cli::TreeCloner(*cli::MakeClusterTree(&client),
+  Status made = cli::TreeCloner(*cli::MakeClusterTree(&client, {}),
                                 {&client, {}, source.Path(CutName(item)) + "/" + kData}, path, progress)
                     .Run();
   if (made.ok()) made = client::SyncTree(client, {}, path);

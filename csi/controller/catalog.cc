@@ -10,8 +10,9 @@
 
 namespace cairn::csi {
 
+// NOLINTNEXTLINE(misc-use-internal-linkage)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order, name, source, source_shelf, policy, bytes, inodes,
-                                                cut_unix_seconds, owner)  // NOLINT(misc-use-internal-linkage)
+                                                cut_unix_seconds, owner, reported)
 
 namespace {
 
@@ -28,7 +29,7 @@ Result<Order> ParseOrder(const std::string& text) {
 }
 
 // Durable when it returns. kConflict if the item's name leads elsewhere.
-Status CommitOn(const Catalog& catalog, const Item& item, const Step& step) {
+Status CommitOn(const Catalog& catalog, const Item& item, std::initializer_list<Step> steps) {
   CAIRN_ASSIGN_OR_RETURN(const InodeId root, catalog.RootOf(item.volume));
   proto::CommitTransaction commit;
   commit.set_root(root.value());
@@ -36,8 +37,17 @@ Status CommitOn(const Catalog& catalog, const Item& item, const Step& step) {
   same.set_kind(Step::REQUIRE_INODE);
   same.set_path(item.Path());
   same.set_inode(item.inode.value());
-  *commit.add_steps() = step;
+  commit.mutable_steps()->Add(steps.begin(), steps.end());
   return catalog.client().objects()->Commit({}, commit);
+}
+
+Result<Step> DiscardStep(const Catalog& catalog, const Item& item, const std::string& entry) {
+  CAIRN_RETURN_IF_ERROR(catalog.Shelf(item.volume, kDeleted, /*create=*/true).status());
+  Step step;
+  step.set_kind(Step::RENAME);
+  step.set_path(item.Path() + "/" + entry);
+  step.set_argument(Item{item.volume, kDeleted, item.name + "." + Uuid::Random().ToString()}.Path());
+  return step;
 }
 
 }  // namespace
@@ -111,7 +121,7 @@ Status Catalog::Limit(const StoredItem& stored) const {
   step.set_path(stored.item.Path());
   step.set_offset(stored.order.bytes);
   step.set_from_offset(stored.order.inodes);
-  return CommitOn(*this, stored.item, step);
+  return CommitOn(*this, stored.item, {step});
 }
 
 Status Catalog::Remove(const Item& item) const {
@@ -119,13 +129,19 @@ Status Catalog::Remove(const Item& item) const {
   return removed.code() == StatusCode::kConflict ? Status::Ok() : removed;
 }
 
+Status Catalog::Abandon(const StoredItem& stored) const {
+  if (stored.order.reported) return Status::Ok();
+  Step unfinished;
+  unfinished.set_kind(Step::REQUIRE_ABSENT);
+  unfinished.set_path(stored.item.Path() + "/" + kData);
+  CAIRN_ASSIGN_OR_RETURN(const Step step, DiscardStep(*this, stored.item, ""));
+  const Status removed = CommitOn(*this, stored.item, {unfinished, step});
+  return removed.code() == StatusCode::kConflict ? Status::Ok() : removed;
+}
+
 Status Catalog::Discard(const Item& item, const std::string& entry) const {
-  CAIRN_RETURN_IF_ERROR(Shelf(item.volume, kDeleted, /*create=*/true).status());
-  Step step;
-  step.set_kind(Step::RENAME);
-  step.set_path(item.Path() + "/" + entry);
-  step.set_argument(Item{item.volume, kDeleted, item.name + "." + Uuid::Random().ToString()}.Path());
-  return CommitOn(*this, item, step);
+  CAIRN_ASSIGN_OR_RETURN(const Step step, DiscardStep(*this, item, entry));
+  return CommitOn(*this, item, {step});
 }
 
 }  // namespace cairn::csi

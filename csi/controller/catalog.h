@@ -25,6 +25,7 @@ struct Order {
   uint64_t inodes = 0;
   int64_t cut_unix_seconds = 0;  // when the source's state was fixed
   std::string owner;             // NAMESPACE/NAME, for people
+  bool reported = false;         // Kubernetes has learned its id and instant before it was ready
 };
 
 struct StoredItem {
@@ -49,6 +50,8 @@ class Catalog {
   Status Limit(const StoredItem& stored) const;
   // Succeeds if it is gone. The janitor frees its space.
   Status Remove(const Item& item) const;
+  // The same, unless it is ready or reported.
+  Status Abandon(const StoredItem& stored) const;
   // The same for an entry of its directory.
   Status Discard(const Item& item, const std::string& entry) const;
 

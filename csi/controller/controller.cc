@@ -52,13 +52,6 @@ Status ReadParameter(const std::string& key, const std::string& value, Item* ite
   return Status::Ok();
 }
 
-// Kubernetes never deletes what it was refused with these.
-bool IsFinal(StatusCode code) {
-  return code == StatusCode::kInvalidArgument || code == StatusCode::kNotFound ||
-         code == StatusCode::kAccessDenied || code == StatusCode::kNotPermitted ||
-         code == StatusCode::kFailedPrecondition;
-}
-
 }  // namespace
 
 Controller::Controller(const Catalog* catalog, std::string volume, Server* server)
@@ -108,12 +101,10 @@ Status Controller::Make(const Item& item, const Order& order, const v1::Capacity
   return busy_.Run(item.Path(), [&]() -> Status {
     CAIRN_ASSIGN_OR_RETURN(*made, FindOrBegin(item, order, range));
     Status built = made->ready ? Status::Ok() : builder_.Build(*made);
-    // A snapshot whose instant was reported must not start over, and what another controller has finished
-    // must stay.
-    if (IsFinal(built.code()) && (item.shelf == kClaims || made->order.cut_unix_seconds == 0)) {
-      CAIRN_ASSIGN_OR_RETURN(const StoredItem now, catalog_.Find(made->item));
-      if (!now.ready) CAIRN_RETURN_IF_ERROR(catalog_.Remove(made->item));
-    }
+    if (IsFinal(built.code())) CAIRN_RETURN_IF_ERROR(catalog_.Abandon(*made));
+    if (built.code() == StatusCode::kBusy && item.shelf == kSnapshots && made->order.cut_unix_seconds != 0 &&
+        !std::exchange(made->order.reported, true))
+      CAIRN_RETURN_IF_ERROR(catalog_.Store(*made));
     if (built.ok()) {
       builder_.Forget(made->item);
       CAIRN_LOG(Info, "{} is ready {}", item.Path(), EscapeLine(order.owner));
@@ -206,7 +197,7 @@ Status Controller::CreateSnapshot(const v1::CreateSnapshotRequest& request,
   StoredItem made;
   Status built = Make({source.volume, kSnapshots, DirectoryNameFor(request.name())},
                       {request.name(), source.Id(), kClaims}, {}, &made);
-  if (!built.ok() && (built.code() != StatusCode::kBusy || made.order.cut_unix_seconds == 0)) return built;
+  if (!built.ok() && (built.code() != StatusCode::kBusy || !made.order.reported)) return built;
   v1::Snapshot& snapshot = *response->mutable_snapshot();
   snapshot.set_snapshot_id(made.item.Id());
   snapshot.set_source_volume_id(source.Id());

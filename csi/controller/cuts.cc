@@ -14,6 +14,7 @@ namespace cairn::csi {
 namespace {
 
 constexpr std::string_view kCutPrefix = "csi-cut-";
+constexpr int64_t kForgottenAfterSeconds = 3600;  // Kubernetes repeats a call at least every five minutes
 
 Result<proto::SnapshotReply> CallVolume(const Catalog& catalog, const std::string& volume,
                                         proto::SnapshotRequest request) {
@@ -25,15 +26,28 @@ Result<proto::SnapshotReply> CallVolume(const Catalog& catalog, const std::strin
   }
 }
 
-bool IsSpent(client::Client& client, const std::string& name) {
+Status AbandonTarget(const Catalog& catalog, InodeId target) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string path, catalog.client().ShownPath(target));
+  CAIRN_ASSIGN_OR_RETURN(const auto names, ParseStaticId(path));
+  if (names.size() != 4 || (names[2] != kClaims && names[2] != kSnapshots)) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const StoredItem stored, catalog.Find({names[0], names[2], names[3], target}));
+  return catalog.Abandon(stored);
+}
+
+// Whether the cut can go. A forgotten target is abandoned, which lets it go in a later round.
+bool Settle(const Catalog& catalog, const std::string& name) {
+  client::Client& client = catalog.client();
   uint64_t number = 0;
   if (name.starts_with(kCutPrefix))
     (void)std::from_chars(name.data() + kCutPrefix.size(), name.data() + name.size(), number);
   const InodeId target(number);
   if (!target || name != CutName({.inode = target})) return false;
   const Result<client::Entry> entry = client.GetAttr({}, target);
-  if (entry.ok()) return entry->attr.nlink == 0 || client.Lookup({}, target, kData).ok();
-  return entry.code() == StatusCode::kStaleHandle || entry.code() == StatusCode::kNotFound;
+  if (!entry.ok()) return entry.code() == StatusCode::kStaleHandle || entry.code() == StatusCode::kNotFound;
+  if (entry->attr.nlink == 0 || client.Lookup({}, target, kData).ok()) return true;
+  if (entry->attr.mtime.seconds < time(nullptr) - kForgottenAfterSeconds)
+    (void)AbandonTarget(catalog, target);
+  return false;
 }
 
 }  // namespace
@@ -54,7 +68,7 @@ Status RemoveSpentCuts(const Catalog& catalog, const std::string& volume) {
   request.mutable_list();
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, CallVolume(catalog, volume, request));
   for (const proto::SnapshotInfo& snapshot : reply.list().snapshots()) {
-    if (snapshot.held() || !IsSpent(catalog.client(), snapshot.record().name())) continue;
+    if (snapshot.held() || !Settle(catalog, snapshot.record().name())) continue;
     request.mutable_remove()->set_id(snapshot.record().id());
     CAIRN_RETURN_IF_ERROR(CallVolume(catalog, volume, request).status());
   }

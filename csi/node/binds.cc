@@ -29,6 +29,9 @@ Status Descend(const std::string& name, const std::string& device, BindSource* s
   net::Socket below(
       openat(source->directory.fd(), name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   const int error = below && fstat(below.fd(), &source->info) == 0 ? 0 : errno;
+  if (error == ENOENT && source->path.empty())
+    return {StatusCode::kNotFound,
+            "this node was granted no volume " + QuoteInput(name) + ": see `cairn volume grant`"};
   source->path += "/" + name;
   if (error == ENOTDIR) return {StatusCode::kInvalidArgument, source->path + " is a file or a symbolic link"};
   if (error != 0) return ErrnoStatus(error, source->path);

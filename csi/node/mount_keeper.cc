@@ -33,6 +33,15 @@ Result<pid_t> StartMount(std::vector<std::string> line) {
   return pid;
 }
 
+Status AwaitMountpoint(const std::string& mountpoint, const Daemon& daemon) {
+  for (bool told = false;; std::this_thread::sleep_for(std::chrono::seconds(1))) {
+    Status vacant = fuse::CleanUpDeadMount(mountpoint);
+    if (vacant.code() != StatusCode::kBusy || daemon.ShutdownRequested()) return vacant;
+    if (!std::exchange(told, true))
+      CAIRN_LOG(Info, "waiting for the previous mount pod to end: {}", vacant.message());
+  }
+}
+
 ptrdiff_t BindsOf(const std::string& mountpoint) {
   const std::string device = fuse::FindMount(mountpoint).value_or(fuse::MountInfo()).device;
   return std::ranges::count_if(fuse::AllMounts(), [&](const fuse::MountInfo& each) {
@@ -44,7 +53,7 @@ ptrdiff_t BindsOf(const std::string& mountpoint) {
 
 Status KeepMount(const Programs& programs, const std::string& mountpoint, std::vector<std::string> arguments,
                  const Daemon& daemon) {
-  CAIRN_RETURN_IF_ERROR(fuse::CleanUpDeadMount(mountpoint));
+  CAIRN_RETURN_IF_ERROR(AwaitMountpoint(mountpoint, daemon));
   CAIRN_ASSIGN_OR_RETURN(std::string running, programs.InstallOwn(/*wanted=*/false));
   arguments.insert(arguments.begin(), running);
   CAIRN_ASSIGN_OR_RETURN(const pid_t pid, StartMount(std::move(arguments)));
@@ -64,8 +73,8 @@ Status KeepMount(const Programs& programs, const std::string& mountpoint, std::v
       if (binds == 0 && !std::exchange(told, true)) kill(pid, SIGTERM);  // a second would end it at once
     }
     const std::string wanted = programs.Wanted();
-    if (wanted.empty() || wanted == running || (wanted == failed && tick % kTicksBetweenRestarts != 0) ||
-        !fuse::FindMount(mountpoint))
+    if (told || wanted.empty() || wanted == running ||
+        (wanted == failed && tick % kTicksBetweenRestarts != 0) || !fuse::FindMount(mountpoint))
       continue;
     if (const Status restarted = cli::RunMountRestart(context, mountpoint, wanted); restarted.ok()) {
       running = wanted;

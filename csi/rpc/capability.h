@@ -25,9 +25,9 @@ inline Result<uint64_t> BindFlagsOf(const v1::VolumeCapability& capability) {
   const Access::Mode mode = capability.access_mode().mode();
   if (!capability.has_mount() || mode == Access::UNKNOWN)
     return Status(StatusCode::kInvalidArgument, "a volume needs an access mode and volumeMode: Filesystem");
-  uint64_t flags = mode == Access::SINGLE_NODE_READER_ONLY || mode == Access::MULTI_NODE_READER_ONLY
-                       ? MOUNT_ATTR_RDONLY
-                       : 0;
+  uint64_t flags = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
+  if (mode == Access::SINGLE_NODE_READER_ONLY || mode == Access::MULTI_NODE_READER_ONLY)
+    flags |= MOUNT_ATTR_RDONLY;
   for (const std::string& option : capability.mount().mount_flags()) {
     if (!kFlags.contains(option))
       return Status(StatusCode::kInvalidArgument, "mountOptions are ro, noexec, nosuid and nodev; " +

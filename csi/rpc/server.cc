@@ -16,7 +16,6 @@ namespace {
 constexpr size_t kMaxCallsAtOnce = 512;  // above the volumes of a node, so that hung ones hold up no removal
 constexpr int kMaxRequestBytes = 64 << 10;
 
-// After any code but ABORTED and UNAVAILABLE, Kubernetes assumes that nothing was made.
 grpc::StatusCode CodeForCsi(StatusCode code) {
   switch (code) {
     case StatusCode::kOk:
@@ -33,6 +32,10 @@ grpc::StatusCode CodeForCsi(StatusCode code) {
     case StatusCode::kNotPermitted:
       return grpc::PERMISSION_DENIED;
     case StatusCode::kFailedPrecondition:
+    case StatusCode::kQuotaExceeded:
+    case StatusCode::kNoSpace:
+    case StatusCode::kTooManyLinks:
+    case StatusCode::kCrossDevice:
       return grpc::FAILED_PRECONDITION;
     case StatusCode::kBusy:
       return grpc::ABORTED;
@@ -123,6 +126,11 @@ Status Server::Start(const std::string& path) {
   if (service_->server != nullptr) return Status::Ok();
   return {StatusCode::kIoError, "cannot listen at " + path +
                                     ": its directory must exist, and a socket's path has at most 107 bytes"};
+}
+
+bool IsFinal(StatusCode code) {
+  const grpc::StatusCode sent = CodeForCsi(code);
+  return sent != grpc::OK && sent != grpc::ABORTED && sent != grpc::UNAVAILABLE;
 }
 
 Status Require(std::initializer_list<std::pair<const char*, std::string_view>> fields) {

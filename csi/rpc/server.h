@@ -62,4 +62,7 @@ class Server {
 // kInvalidArgument for the first of these names whose value is empty.
 Status Require(std::initializer_list<std::pair<const char*, std::string_view>> fields);
 
+// After such a failure Kubernetes assumes that nothing was made, and never deletes it.
+bool IsFinal(StatusCode code);
+
 }  // namespace cairn::csi

@@ -1,6 +1,8 @@
 """The three parts of cairn-csi against a real cluster, without Kubernetes."""
 
+import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -23,7 +25,8 @@ class Part(Plugin):
 
     def start(self, binaries=None):
         program = (binaries or self.site.binaries) / "cairn-csi"
-        self.process = subprocess.Popen([program, self.part, *self.flags])
+        as_in_chart = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] * (self.part == "controller")
+        self.process = subprocess.Popen([*as_in_chart, program, self.part, *self.flags])
         assert wait_until(lambda: os.path.isdir(self.site.scratch / "state/mount/v") if self.part == "mount"
                           else outcome(self.call, "Probe") == "OK")
 
@@ -90,6 +93,7 @@ def test_a_claim_is_shared_limited_expanded_and_freed(site):
                          capacity_range={"required_bytes": 16 * MIB})
     (writer / "f").write_bytes(os.urandom(9 * MIB))
     assert (reader / "f").stat().st_gid == 500
+    assert os.statvfs(writer).f_flag & os.ST_NOSUID and os.statvfs(writer).f_flag & os.ST_NODEV
     with pytest.raises(OSError, match="Read-only"):
         (reader / "f").unlink()
     assert wait_until(lambda: [(each.total, each.used) for each in site.stats(reader).usage]
@@ -104,7 +108,8 @@ def test_a_claim_is_shared_limited_expanded_and_freed(site):
 
 def test_a_wrong_parameter_or_identity_is_named_and_leaves_nothing(site):
     for key, value, shown in (("replica", "2", "'replica'"), ("write_quorum", "9", "quorum of 9"),
-                              ("volume", "other", "'other'"), ("volume", "v/..", "'v/..'")):
+                              ("volume", "other", "'other'"), ("volume", "v/..", "'v/..'"),
+                              ("storage_class", "sdd", "no room for storage_class=sdd")):
         assert shown in outcome(site.controller.create, "wrong", **{key: value})
     site.join("plain", "--all-volumes")
     plain = Part(site, "controller", "plain")
@@ -153,6 +158,43 @@ def test_a_snapshot_keeps_its_instant_when_the_controller_is_killed(site):
     assert wait_until(lambda: "csi-cut" not in site.cairn("snapshot", "list", "/v"))
 
 
+def test_a_clone_keeps_owners_private_directories_and_devices(site):
+    def listed(top):
+        return sorted(run("find", top, "-printf", "%P %M %U %G\n").splitlines())
+
+    volume = site.controller.create("database")
+    top = site.publish(volume, "database")
+    (top / "private").mkdir(0o700)
+    (top / "private/table").write_text("rows")
+    run("mknod", top / "null", "c", "1", "3")
+    run("chown", "-R", "1000:2000", top)
+    os.setxattr(top / "private", "trusted.mark", b"1")
+    copy = site.publish(site.controller.create("copy", source={"volume": {"volume_id": volume}}), "copy")
+    assert listed(copy) == listed(top) and os.getxattr(copy / "private", "trusted.mark") == b"1"
+
+
+def test_a_refused_or_forgotten_clone_leaves_no_snapshot_of_the_volume(site):
+    volume = site.controller.create("large")
+    (site.publish(volume, "large") / "f").write_bytes(os.urandom(4 * MIB))
+    site.cairn("quota", "set", "/v/csi", "--bytes=5MiB")
+    refusal = outcome(site.controller.create, "refused", source={"volume": {"volume_id": volume}})
+    site.cairn("quota", "remove", "/v/csi")
+    assert refusal.startswith("FAILED_PRECONDITION") and not (site.top / "csi/claims/refused").exists()
+    cuts = {}
+    for name in ("wanted", "reported", "forgotten"):
+        item = site.top / "csi/claims" / name
+        item.mkdir()
+        os.setxattr(item, "user.csi", json.dumps({"name": name, "reported": name == "reported"}).encode())
+        cuts[name] = f"csi-cut-{item.stat().st_ino}"
+        os.utime(item, None if name == "wanted" else (0, 0))
+        site.cairn("snapshot", "create", "/v", cuts[name])
+    assert wait_until(lambda: set(re.findall(r"csi-cut-\d+", site.cairn("snapshot", "list", "/v")))
+                      == {cuts["wanted"], cuts["reported"]})
+    assert not item.exists()
+    for name in ("wanted", "reported"):
+        item.with_name(name).rmdir()
+
+
 def test_an_open_file_outlasts_an_upgrade_and_a_request_to_stop(site, binaries):
     newer, program = site.scratch / "newer/bin", Path(f"/proc/{site.mount_pid()}/exe")
     newer.mkdir(parents=True)
@@ -163,9 +205,12 @@ def test_an_open_file_outlasts_an_upgrade_and_a_request_to_stop(site, binaries):
         log.write(b"before ")
         before = program.readlink()
         site.keeper.process.terminate()
+        successor = Part(site, "mount").process
         site.node.restart(newer)
         assert wait_until(lambda: not before.exists()) and program.readlink().exists()
         log.write(b"after")
+    successor.kill()
+    assert successor.wait() == -signal.SIGKILL, "it did not wait for the mountpoint"
     site.unpublish("log")
     assert site.keeper.process.wait(120) == 0
     assert (site.top / "csi/claims/log/data/f").read_text() == "before after"
