@@ -61,6 +61,7 @@ nlohmann::json ActivityJson(const proto::ActivityResponse& activity) {
                      {"peers_ms", disk.peers_ms()},
                      {"queued", disk.queued()},
                      {"slow", disk.slow()}});
+  AddDecodedNames(disks);
   return {{"clients", ActivityList("client", "session", activity.clients())},
           {"users", ActivityList("user", "uid", activity.users())},
           {"files", ActivityList("path", "inode", activity.files())},

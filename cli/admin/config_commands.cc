@@ -61,6 +61,7 @@ void PrintConfigRows(Context& context, const ConfigRows& rows, const std::vector
     if (!context.json)
       *context.out << fmt::format(kLine, row.name, row.value.empty() ? "-" : row.value, where, source);
   }
+  AddDecodedNames(listed);
   if (context.json) *context.out << JsonText({{"settings", listed}}) << '\n';
 }
 

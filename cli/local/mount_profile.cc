@@ -22,6 +22,7 @@
 #include "cli/core/format.h"
 #include "cli/core/mount_query.h"
 #include "common/escape.h"
+#include "common/json_names.h"
 #include "common/net/local_socket.h"
 #include "common/terminal.h"
 #include "fuse/mountpoint.h"
@@ -68,8 +69,9 @@ class ProfilePrinter {
   ProfilePrinter(Context& context, const ProfileOptions& options) : context_(context), options_(options) {}
 
   void Take(const std::string& line) {
-    const auto call = nlohmann::json::parse(line, nullptr, false);
+    auto call = nlohmann::json::parse(line, nullptr, false);
     if (!call.is_object()) return;
+    RestoreExactNames(call);
     dropped_ += call.value("dropped", uint64_t{0});
     const double ms = call.value("us", 0.0) / 1000;
     if (!call.contains("waited_us") || ms < options_.slower_ms) return;

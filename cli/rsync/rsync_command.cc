@@ -109,7 +109,7 @@ Status RunRsync(Context& context, RsyncArguments& arguments) {
     ++changes;
     if (!arguments.lists) return;
     const char* const kind = kEntryChangeNames.at(static_cast<size_t>(change));
-    const std::string line = context.json ? JsonText({{"change", kind}, {"path", EncodeName(path)}}, -1)
+    const std::string line = context.json ? JsonText({{"change", kind}, {"path", path}}, -1)
                                           : fmt::format("{:<10} {}", kind, EscapeLine(path));
     progress.Interject([&] { *context.out << line << std::endl; });
   };

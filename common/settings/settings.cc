@@ -95,8 +95,8 @@ proto::ProcessReport FlagsInForce(std::span<const FlagValue> flags, const proto:
     const auto value = setting == kSettings.end() ? std::nullopt : SettingValue(settings, flag.name);
     proto::ProcessReport::Flag& shown = *report.add_flags();
     shown.set_name(flag.name);
-    shown.set_value(value ? setting->Format(*value) : EscapeInvalidUtf8(flag.value));
-    shown.set_source(value ? "cluster" : EscapeInvalidUtf8(flag.source));
+    shown.set_value(value ? setting->Format(*value) : EncodeName(flag.value));
+    shown.set_source(value ? "cluster" : EncodeName(flag.source));
   }
   return report;
 }

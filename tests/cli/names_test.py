@@ -147,6 +147,7 @@ class Tour:
         self.run("cp", "-v", source, f"cairn:{FILE}.new", shows=FILE)
         self.run("mv", "-v", f"{FILE}.new", FILE, shows=FILE)
         self.run("clone", FILE, FILE, shows=FILE, codes=(1,))
+        self.run("rsync", "-i", f"cairn:{TOP}/", self.directory / "synced", shows=NAME)
         self.run("ln", "-s", NAME, "/link")
         self.run("chmod", "600", FILE)
         self.run("chown", "1:1", FILE)
@@ -268,8 +269,21 @@ class Tour:
         self.run("record seal", path)
         self.run("locate", path, shows=LABEL)
         self.run("watch", "/sent", "--since", "oldest", "--no-follow", shows=path)
+        self.run("feed search", "/sent", "--name", f"*{LABEL[-8:]}*", shows=path)
         self.run("feed disable", "/sent")
         self.piped("rm", "--", path)
+
+    def insight(self):
+        self.run("config set", "max-repairs", NAME, codes=(1, 2))
+        self.run("config unset", NAME, codes=(1, 2))
+        self.run("config show", "--all", shows=self.directory / "data/master")
+        self.run("bench", TOP, "--seconds", "1")
+        with subprocess.Popen(["sh", "-c", 'while mkdir "$0" && rmdir "$0"; do :; done',
+                               self.mount / f"{NAME}.busy"]) as busy:
+            try:
+                self.run("mount profile", self.mount, "--seconds", "3", shows=f"{TOP}.busy")
+            finally:
+                busy.kill()
 
     def sessions(self):
         with open(self.mount / NAME / NAME) as file:
@@ -402,8 +416,8 @@ class NamesTest(unittest.TestCase):
     def take_tour(self, as_json):
         tour = Tour(as_json)
         self.addCleanup(through_pipe, "cairn", "--dir", tour.directory, "down", "--force")
-        for step in (tour.start, tour.files, tour.policies, tour.trash, tour.web, tour.sessions,
-                     tour.streams, tour.programs, tour.rebalance, tour.security,
+        for step in (tour.start, tour.files, tour.policies, tour.trash, tour.web, tour.insight,
+                     tour.sessions, tour.streams, tour.programs, tour.rebalance, tour.security,
                      tour.servers, tour.recovery):
             step()
         if not as_json:
