@@ -151,3 +151,17 @@ def test_a_master_starts_while_its_backup_share_hangs(host):
         sleep 100 > /dev/null 2>&1 &""")
     host.run("systemctl restart cairn-master")
     host.wait("cairn mkdir -p /served && cairn status --check | grep 'has waited'")
+
+
+def test_the_archive_takes_over_from_the_packages(host, binaries):
+    shutil.copy(next((binaries.parent / "packages").glob("cairn-*.tar.gz")), host.root / "root/cairn.tar.gz")
+    units = f"{SERVERS} cairn-s3"
+    host.run(f"""umount --force --lazy --no-canonicalize /var/backups/cairn
+        systemctl disable --now cairn-mirror@projects; cairn down --dir /srv/b; systemctl stop mnt-cairn.mount
+        dpkg --remove cairn-s3 cairn-client cairn-server cairn-common
+        tar -C /opt -xf /root/cairn.tar.gz; /opt/cairn-*/install; systemctl enable {units}""")
+    host.halt()
+    host.boot()
+    host.wait("grep -x old /mnt/cairn/old && echo new | dd of=/mnt/cairn/new conv=fsync")
+    for unit in units.split():
+        host.wait(f"readlink /proc/$(systemctl show --value -p MainPID {unit})/exe | grep ^/opt/cairn-")
