@@ -5,6 +5,8 @@
 
 #include "master/log/commit_pipeline.h"
 #include "master/quota/credit_table.h"
+#include "master/runtime/round_clock.h"
+#include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
@@ -51,6 +53,10 @@ bool QuotaCheck::Admit(Status* failure) {
       if (settled_.insert(top).second) writers_.AddTree(top);
     }
     for (const auto& [quota, growth] : demand.growth) {
+      if (GrowsBeyond(growth.bytes, 0) && deps_.credits.Uncertain({quota})) {
+        deps_.scheduler.WakeAt(deps_.time.now() + kBusyNanos, operation_.id);
+        return false;
+      }
       if (GrowsBeyond(growth.bytes, deps_.credits.RoomIn({quota}).bytes) && settled_.insert(quota).second)
         writers_.Add(deps_.credits.WrittenBelow(quota));
     }

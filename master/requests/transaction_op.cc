@@ -235,6 +235,10 @@ bool TransactionOp::FitsQuotas(proto::LogCommand& command, const Effects& effect
     if (growth.inodes > 0)
       *failure = CheckMetadataFits(deps_.meta, {quota}, growth.inodes * kMetadataRowBytes);
     if (!failure->ok()) return false;
+    if (growth.bytes > 0 && credits.Uncertain({quota})) {
+      WakeAfter(kBusyNanos);
+      return false;
+    }
     const bool bytes_fit = growth.bytes <= credits.RoomIn({quota}).bytes;
     if (!bytes_fit && settled_.insert(quota).second) {  // writers may hold credit that they do not need
       writers_.Add(credits.WrittenBelow(quota));

@@ -60,6 +60,47 @@ class TransactionTest : public CoreFixture {
   }
 };
 
+// A lease from before its quota has an unknown credit, like one from before a failover.
+TEST_F(TransactionTest, AMoveIntoAQuotaWaitsForUnknownCredit) {
+  for (const std::string name : {"transaction", "rename"}) {
+    SCOPED_TRACE(name);
+    a_->Call(Commit({At(Step::MKDIR, name)}));
+    h_.SealedFile(*a_, name + ".file");
+    const uint64_t inode = b_->Create(Find(name), "written", false).entry().attr().inode();
+    const proto::Reply lease = b_->Wait(b_->SendLease(inode, proto::LEASE_WRITE, 0, 1));
+    h_.Write(lease.layout().chunks(0), 1, 1000);
+
+    proto::QuotasRequest quota;
+    quota.set_action(proto::QuotasRequest::SET);
+    quota.set_inode(Find(name));
+    quota.set_bytes(4096);
+    b_->answer_recalls = false;
+    h_.core().parts().quota_admin.Answer(quota, [](const auto&) {});
+    h_.Advance(500);
+    b_->answer_recalls = true;
+    ASSERT_FALSE(b_->recalls.empty());
+    const proto::RecallItem recall = b_->recalls.back();
+
+    Step move = At(Step::RENAME, name + ".file");
+    move.set_argument(name + "/file");
+    proto::Request request = Commit({move});
+    if (name == "rename") {
+      request.mutable_rename()->set_parent(kRoot);
+      request.mutable_rename()->set_name(move.path());
+      request.mutable_rename()->set_new_parent(Find(name));
+      request.mutable_rename()->set_new_name("file");
+    }
+    const uint64_t number = a_->Send(request);
+    h_.Advance(500);
+    EXPECT_FALSE(a_->HasReply(number));
+    const proto::InodeCommit commit =
+        h_.SealCommit(inode, recall.number(), lease.layout().chunks(0), 1, 1000, proto::LEASE_NONE);
+    b_->AnswerRecall(recall, &commit);
+    h_.Advance(500);
+    EXPECT_EQ(CodeOf(a_->Wait(number)), StatusCode::kQuotaExceeded);
+  }
+}
+
 TEST_F(TransactionTest, IsAnsweredWhenDurableAndOnceAcrossARestart) {
   h_.publish_durable = false;
   proto::Request request = Commit({At(Step::MKDIR, "d")});
