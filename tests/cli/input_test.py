@@ -154,8 +154,9 @@ class ClusterTest(ProgramTest):
         self.assertRegex(self.cairn("policy", "get", "/").stdout, r"(?s)8MiB.*7d")
         self.assertRegex(self.cairn("disk", "list", "--json").stdout, r"\b1500000\b")
         self.assertIn("means 7 seconds", self.cairn("policy", "set", "/", "trash=7", "--preview").stderr)
-        self.assertEqual(self.cairn("policy", "plan", "--repair-hours", "2h30m").stdout,
-                         self.cairn("policy", "plan", "--repair-hours", "2.5").stdout)
+        for hours in ("2h30m", "2.5"):
+            plan = self.cairn("policy", "plan", "--repair-hours", hours, "--json")
+            self.assertEqual(json.loads(plan.stdout)["repair_hours"], 2.5)
         for content in as_saved((self.directory / "c/data/master/admin-token").read_text()):
             token = self.write("token", content)
             state = self.cairn("--admin-token-file", token, "rebalance", "set-rate", "100MB/s", "--json")
