@@ -8,7 +8,6 @@
 #include <cctype>
 #include <charconv>
 #include <cstdint>
-#include <ranges>
 
 #include "common/input_text.h"
 
@@ -19,7 +18,8 @@ constexpr size_t kMaxItemNameBytes = 45;  // "snapshot-" and a UUID; an id has a
 
 std::vector<std::string> SplitId(std::string_view id, char separator) {
   std::vector<std::string> parts;
-  for (const auto part : std::views::split(id, separator)) parts.emplace_back(part.begin(), part.end());
+  for (size_t start = 0; !id.empty() && start <= id.size(); start += parts.back().size() + 1)
+    parts.emplace_back(id.substr(start, id.find(separator, start) - start));
   return parts;
 }
 
