@@ -27,11 +27,18 @@ def produce(cluster, name):
         yield list(zip(batch, producer.extend(record(name, number) for number in batch)))
 
 
+def for_a_second(items):
+    due = time.monotonic() + 1
+    for item in items:
+        yield item
+        if time.monotonic() > due:
+            return
+
+
 def follow(cluster, name):
     reader = cluster.reader(QUEUE)
     while True:
-        found = itertools.islice(reader.follow(0.2), 1000)
-        yield [(each.offset, each.data[:40].hex()) for each in found]
+        yield [(each.offset, each.data[:40].hex()) for each in for_a_second(reader.follow(0.2))]
 
 
 def transfer(cluster, name):
@@ -77,7 +84,7 @@ def change_tree(cluster, name):
 def watch(cluster, name):
     feed = cluster.watch(TREE, "oldest")
     while True:
-        yield [(each.cursor, each.kind, each.path) for each in itertools.islice(feed.follow(0.2), 100)]
+        yield [(each.cursor, each.kind, each.path) for each in for_a_second(feed.follow(0.2))]
 
 
 if __name__ == "__main__":

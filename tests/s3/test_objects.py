@@ -1,5 +1,6 @@
 """An object is a file, and two gateways serve one volume."""
 
+import glob
 import hashlib
 import http.client
 import os
@@ -153,7 +154,7 @@ def test_a_completion_races_an_abort_and_a_new_part(bucket, second):
             assert results <= {"InvalidPart", "NoSuchUpload" if aborted else "ok"}
             assert aborted != ("ok" in results)
             assert md5(bucket.get("f")) == md5(b"old" if aborted else first + b"end")
-    assert wait_until(lambda: not list(bucket.path.glob(".cairn-s3/*/*")))
+    assert wait_until(lambda: not glob.glob(f"{bucket.path}/.cairn-s3/*/*", include_hidden=True))
 
 
 @pytest.mark.parametrize("sizes", [(8 * MIB, 8 * MIB, 5), (8 * MIB, 5 * MIB, 8 * MIB), (16 * MIB, 0)])
@@ -161,7 +162,7 @@ def test_a_completion_can_be_repeated_without_undoing_a_later_put(site, bucket, 
     parts = [os.urandom(size) for size in sizes]
     _, whole = bucket.upload("f", *parts)
     etag = bucket.complete_multipart_upload(**whole)["ETag"]
-    assert wait_until(lambda: not list(bucket.path.glob(".cairn-s3/*/*")))
+    assert wait_until(lambda: not glob.glob(f"{bucket.path}/.cairn-s3/*/*", include_hidden=True))
     assert md5((bucket.path / "f").read_bytes()) == md5(bucket.get("f")) == md5(b"".join(parts))
     assert md5(bucket.get("f", PartNumber=2)) == md5(parts[1])
     site.cairn("fsck")

@@ -1,5 +1,6 @@
 """Completing an upload shares its parts' chunks, and takes their quota."""
 
+import glob
 import hashlib
 import os
 
@@ -15,7 +16,7 @@ def chunks(site, *paths):
 
 def complete(site, bucket, whole, parts):
     bucket.complete_multipart_upload(**whole)
-    assert wait_until(lambda: not list(bucket.path.rglob("0000?")))
+    assert wait_until(lambda: not glob.glob(f"{bucket.path}/**/0000?", recursive=True, include_hidden=True))
     assert hashlib.md5(bucket.get(whole["Key"])).digest() == hashlib.md5(b"".join(parts)).digest()
     site.cairn("fsck")
 
