@@ -44,6 +44,7 @@ const char* __tsan_default_suppressions() {
       // RocksDB's IncBackgroundThreadsIfNeeded unlocks by a tail call, so the unlock seems ours while its lock is ignored above.
       "mutex:IndexDb::Open\n"
       "mutex:DigestResponse::\n"  // and so do the map fields of protobuf
+      "mutex:google::protobuf::internal::MapField\n"
       // gcc 12 does not know pthread_mutex_clocklock, by which a timed_mutex is taken.
       "mutex:std::timed_mutex::unlock\n";
 }
