@@ -311,7 +311,8 @@ Status SupportBundle(Context& context, std::string directory) {
   }
   // A local cluster also has those of its mount and of stopped servers.
   auto layout = LocalLayout::Load(LocalDirectory(context));
-  if (layout.ok()) {
+  const auto is_local = [&layout](const std::string& master) { return IsMasterOf(*layout, master); };
+  if (layout.ok() && (!context.directory.empty() || std::ranges::any_of(masters, is_local))) {
     for (const LocalPart& part : layout->parts()) {
       const std::string log = Tail(layout->directory() + "/log/" + part.name + ".log");
       if (!log.empty() && !std::filesystem::exists(directory + "/" + part.name + ".log", error)) CAIRN_RETURN_IF_ERROR(WriteText(directory + "/" + part.name + ".log", log));

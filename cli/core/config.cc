@@ -100,6 +100,12 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
       "~/.config/cairn/config, run `cairn join TOKEN`, or start a local cluster with `cairn up`");
 }
 
+bool IsMasterOf(const LocalLayout& layout, const std::string& master) {
+  return std::ranges::any_of(layout.AddressesOf(PartKind::kMaster), [&master](const std::string& local) {
+    return master == local || (PortTextOf(master) == PortTextOf(local) && IsThisMachine(master));
+  });
+}
+
 Result<std::string> FindAdminToken(const Context& context, const std::vector<std::string>& masters) {
   constexpr char kInstalled[] = "/var/lib/cairn/master/admin-token";
   if (!context.admin_token_file.empty()) return ReadAdminToken(context.admin_token_file);
@@ -114,11 +120,7 @@ Result<std::string> FindAdminToken(const Context& context, const std::vector<std
       return ReadAdminToken(config.admin_token_file);
   }
   const auto layout = LocalLayout::Load(LocalDirectory(context));
-  const auto is_local = [&layout](const std::string& master) {
-    return std::ranges::any_of(layout->AddressesOf(PartKind::kMaster), [&master](const std::string& local) {
-      return master == local || (PortTextOf(master) == PortTextOf(local) && IsThisMachine(master));
-    });
-  };
+  const auto is_local = [&layout](const std::string& master) { return IsMasterOf(*layout, master); };
   if (layout.ok() && std::ranges::all_of(masters, is_local))
     return ReadAdminToken(layout->AdminTokenFile());
   // The machine's own file vouches for the masters that it lists beside this one.

@@ -26,6 +26,9 @@ void CheckConfig(Context& context, const std::string& path);
 // The masters that a command means when its arguments name none.
 Result<std::vector<std::string>> FindMasters(const Context& context);
 
+class LocalLayout;
+bool IsMasterOf(const LocalLayout& layout, const std::string& master);
+
 // The administrator's token for these masters: out of the file that the arguments name, or CAIRN_ADMIN_TOKEN_FILE, or
 // `admin_token_file = path` of the config file whose `master` these are; otherwise of the local cluster, if they are its master, or of
 // the master that a package runs on this machine, if they are on it: a token is shown to no master that it was not meant for. An error

@@ -1,6 +1,7 @@
 """The local cluster and its mount, for a user who is not root."""
 
 import contextlib
+import json
 import os
 import shutil
 import stat
@@ -59,6 +60,17 @@ def test_the_commands_of_the_readme_work(shell: Shell) -> None:
     assert shell("cat cairn/file; cairn cat /file") == "degraded\n" * 2
     shell("cairn down --purge --yes")
     assert not is_mounted() and not (HOME / ".local/share/cairn/data").exists()
+
+
+def test_a_support_bundle_has_no_logs_of_another_cluster(shell: Shell) -> None:
+    shell("cairn up --chunkservers 2; cairn down --only cs2; cairn --dir other up --chunkservers 1")
+    try:
+        parts = json.loads((HOME / "other/cluster.json").read_text())["parts"]
+        master = next(part["address"] for part in parts if part["name"] == "master")
+        shell(f"cairn --master {master} support-bundle theirs; cairn support-bundle ours")
+    finally:
+        shell("cairn --dir other down")
+    assert (HOME / "ours/cs2.log").exists() and not (HOME / "theirs/cs2.log").exists()
 
 
 def test_the_user_administers_the_cluster(shell: Shell) -> None:
