@@ -164,9 +164,14 @@ void MasterWatch::CheckQuota() {
   // A new master does not know the credit of a writer that stays away, or lapses before it has returned it.
   master::Components& parts = cluster_.masters.core()->parts();
   const bool unknown = std::exchange(credit_was_unknown_, parts.credits.Uncertain({kRootInode}));
-  for (const auto& [id, session] : parts.sessions.all())
-    credit_forgotten_ |=
-        session.courtesy && (session.unclaimed || (unknown && parts.leases.WriteLeaseCount(id) > 0));
+  // If a request waits for its files, the session lapses and ends between two checks.
+  for (const SessionId id : std::exchange(absent_writers_, {}))
+    credit_forgotten_ |= parts.sessions.Find(id) == nullptr;
+  for (const auto& [id, session] : parts.sessions.all()) {
+    const bool writes = parts.leases.WriteLeaseCount(id) > 0;
+    if (session.unclaimed && writes) absent_writers_.insert(id);
+    credit_forgotten_ |= session.courtesy && (session.unclaimed || (unknown && writes));
+  }
   if (credit_forgotten_) return;
   const auto quota = master::LoadQuota(cluster_.masters.core()->txn(), kRootInode);
   if (!quota) return;

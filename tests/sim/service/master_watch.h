@@ -38,7 +38,8 @@ class MasterWatch {
   std::map<std::pair<uint64_t, InodeId>, uint64_t>
       cut_at_;  // by incarnation: a log index at which it was pending
   bool credit_forgotten_ = false;
-  bool credit_was_unknown_ = false;  // at the previous check
+  bool credit_was_unknown_ = false;     // at the previous check
+  std::set<SessionId> absent_writers_;  // likewise
   Cluster& cluster_;
   World& world_;
   std::map<NodeId, SessionId> sessions_;
