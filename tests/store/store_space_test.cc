@@ -493,7 +493,7 @@ TEST_F(StoreSmallDiskTest, MovingLeavesTheRoomThatGivingBackTakes) {
   EXPECT_GT(written, 8000u);
   ASSERT_TRUE(store_->Flush().ok());
   FillByOthers();
-  fs::resize_file(small_ + "/filler", fs::file_size(small_ + "/filler") - (2 << 20));
+  fs::resize_file(small_ + "/filler", std::max<uintmax_t>(fs::file_size(small_ + "/filler"), 2 << 20) - (2 << 20));
   const uint64_t before = AllocatedBytes(directory_);
   uint64_t live = 0;
   int refused = 0;
