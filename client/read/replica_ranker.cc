@@ -27,7 +27,8 @@ std::vector<ServerId> ReplicaRanker::Rank(const std::vector<ServerId>& servers, 
     candidate.suspect |= suspect != suspect_until_ns_.end() && now < suspect->second;
     candidates.push_back(candidate);
   }
-  return replication::RankReplicas(std::move(candidates), chunk.value() ^ inode_.value());
+  // The ids of small files rise in step, so their XOR would take few values.
+  return replication::RankReplicas(std::move(candidates), chunk.value() + inode_.value());
 }
 
 void ReplicaRanker::Suspect(ServerId server) {

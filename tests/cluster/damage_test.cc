@@ -32,8 +32,8 @@ bool FlipByteAfter(const std::string& directory, const std::string& needle) {
 TEST(Damage, AFlippedByteIsFoundServedAroundRepairedAndExplained) {
   auto cluster = LocalCluster::Start();
   ASSERT_NE(cluster, nullptr);
-  // Several files, each damaged on two of its three replicas: readers spread over the replicas by chunk, so
-  // that some meet it.
+  // Several files, each damaged on two of its three replicas. A reader may pick the third every time, so the
+  // last file has another bad block there.
   constexpr int kFiles = 8;
   const auto content = [](int i) { return Pattern(99 + static_cast<uint64_t>(i), 300'000); };
   const auto name = [](int i) { return "precious" + std::to_string(i); };
@@ -44,6 +44,7 @@ TEST(Damage, AFlippedByteIsFoundServedAroundRepairedAndExplained) {
     ASSERT_TRUE(FlipByteAfter(cluster->DataOf("cs1"), needle));
     ASSERT_TRUE(FlipByteAfter(cluster->DataOf("cs2"), needle));
   }
+  ASSERT_TRUE(FlipByteAfter(cluster->DataOf("cs3"), content(kFiles - 1).substr(290'000, 64)));
 
   const std::string second = cluster->AddMount();
   for (int i = 0; i < kFiles; ++i) {

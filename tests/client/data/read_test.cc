@@ -5,11 +5,13 @@
 #include <algorithm>
 #include <atomic>
 #include <future>
+#include <map>
 #include <random>
 #include <thread>
 
 #include "client/read/read_ahead.h"
 #include "client/read/read_deadline.h"
+#include "client/read/replica_ranker.h"
 #include "tests/client/data/fake_cluster.h"
 
 namespace cairn::client {
@@ -325,6 +327,20 @@ TEST(FileDataRead, ASlowCarrierIsHedged) {
   }
   const bool asked_a_held_one = cluster.server(1).held() + cluster.server(2).held() > 0;
   EXPECT_EQ(cluster.counters().hedged_reads > 0, asked_a_held_one);
+}
+
+// The inode numbers and chunk ids of small files rise in step.
+TEST(FileDataRead, SmallFilesAreReadFromAllReplicasAlike) {
+  FakeCluster cluster;
+  const FileDataContext& context = cluster.context();
+  for (const uint64_t distance : {0u, 1u, 2u, 1024u}) {
+    std::map<ServerId, int> first;
+    for (uint64_t chunk = 1; chunk <= 3000; ++chunk) {
+      const ReplicaRanker ranker(InodeId(chunk + distance), context.options, *context.clock, *context.servers, *context.transport);
+      ++first[ranker.Rank({ServerId{1}, ServerId{2}, ServerId{3}}, ChunkId(chunk)).front()];
+    }
+    for (const auto& [server, files] : first) EXPECT_NEAR(files, 1000, 100) << "server " << server.value() << ", distance " << distance;
+  }
 }
 
 // Passes one request on every 100 ms.
