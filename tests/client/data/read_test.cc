@@ -33,6 +33,13 @@ FileDataOptions LateHedges() {
   return options;
 }
 
+// The number of the server that a reader of NewFile() asks at `turn`, counted from 0, for the first chunk.
+int AskedAt(FakeCluster& cluster, size_t turn) {
+  const FileDataContext& context = cluster.context();
+  const ReplicaRanker ranker(InodeId(7), context.options, *context.clock, *context.servers, *context.transport);
+  return static_cast<int>(ranker.Rank({ServerId{1}, ServerId{2}, ServerId{3}}, cluster.master().Chunk(0).chunk).at(turn).value());
+}
+
 void Store(FakeCluster& cluster, const std::vector<std::byte>& data) {
   auto file = cluster.NewFile();
   cluster.OpenForWriting(*file);
@@ -228,8 +235,8 @@ TEST(FileDataRead, ACorruptReplicaIsSkippedAndReported) {
   const auto data = Pattern(kMiB, 7);
   Store(cluster, data);
   const ChunkId chunk = cluster.master().Chunk(0).chunk;
-  cluster.server(1).Corrupt(chunk, 5000);
-  cluster.server(2).Corrupt(chunk, 5001);
+  cluster.server(AskedAt(cluster, 0)).Corrupt(chunk, 5000);
+  cluster.server(AskedAt(cluster, 1)).Corrupt(chunk, 5001);
   auto file = cluster.NewFile();
   file->AttachRead(data.size(), {});
   std::vector<std::byte> got(data.size());
@@ -314,19 +321,19 @@ TEST(FileDataRead, ASlowCarrierIsHedged) {
   FakeCluster cluster;
   const auto data = Pattern(100'000, 11);
   Store(cluster, data);
-  for (int number : {1, 2}) cluster.server(number).Hold();
+  const int first = AskedAt(cluster, 0);
+  cluster.server(first).Hold();
   auto file = cluster.NewFile();
   file->AttachRead(data.size(), {});
   std::vector<std::byte> got(data.size());
-  // Reads until a held server was the first choice of one of them: then only the hedge could have answered.
   for (uint64_t at = 0; at < 3; ++at) {
     const Result<size_t> read = file->Read(at, got);
     ASSERT_TRUE(read.ok()) << read.status().ToString();
     EXPECT_TRUE(std::equal(got.begin(), got.begin() + static_cast<ptrdiff_t>(*read),
                            data.begin() + static_cast<ptrdiff_t>(at)));
   }
-  const bool asked_a_held_one = cluster.server(1).held() + cluster.server(2).held() > 0;
-  EXPECT_EQ(cluster.counters().hedged_reads > 0, asked_a_held_one);
+  EXPECT_TRUE(FakeCluster::Eventually([&] { return cluster.server(first).held() > 0; }));
+  EXPECT_GE(cluster.counters().hedged_reads, 1u);
 }
 
 // The inode numbers and chunk ids of small files rise in step.
