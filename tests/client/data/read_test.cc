@@ -322,7 +322,7 @@ TEST(FileDataRead, ASlowCarrierIsHedged) {
   const auto data = Pattern(100'000, 11);
   Store(cluster, data);
   const int first = AskedAt(cluster, 0);
-  cluster.server(first).Hold();
+  for (int number : {first, AskedAt(cluster, 1)}) cluster.server(number).Hold();
   auto file = cluster.NewFile();
   file->AttachRead(data.size(), {});
   std::vector<std::byte> got(data.size());
