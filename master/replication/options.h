@@ -49,6 +49,7 @@ enum class LogRule : uint8_t {
   kPiecesOfThisEpoch,       // pieces of other epochs are never appended
   kDamageIsNoEnd,           // a witness with a damaged tail yields to the others
   kOldTailsAreDetected,     // and so does one whose tail was put back to an earlier state
+  kFirstPieceIsLogged,      // which shows from the start, as a list's first piece also goes to etcd
   kAppliedBytesAreSkipped,  // a store that is ahead of etcd does not apply those bytes again
 };
 

@@ -132,14 +132,16 @@ void ReplicatedLog::CountAppend(size_t bytes, int64_t start_ns) {
 }
 
 Status ReplicatedLog::Append(MetaTxn* batch, uint64_t last_index) {
-  const std::optional<std::string> piece = tails_.Finish();
+  std::optional<std::string> piece = tails_.Finish();
+  if (piece) confirmed_ = LogOffset(head_.end()) + unlogged_.size() + piece->size();
+  // Until the head names a piece, a tail of any age would pass for a complete one.
+  if (head_.confirmed() == 0 && client_.Holds(LogRule::kFirstPieceIsLogged)) piece.reset();
   if (!piece) AwaitFlight();
   CAIRN_RETURN_IF_ERROR(term_status_);
   CAIRN_RETURN_IF_ERROR(batch->status());
   if (piece) {
     unlogged_ += *piece;
     ++pieces_since_write_;
-    confirmed_ = LogOffset(head_.end()) + unlogged_.size();
   } else if (!std::exchange(append_begun_, false)) {
     CAIRN_RETURN_IF_ERROR(WriteBatch(AfterUnlogged(EncodeBatch(*batch, client_.options().rules))));
   }

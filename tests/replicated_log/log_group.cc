@@ -109,6 +109,8 @@ void LogGroup::FormWithTails(size_t count) {
   };
   Form(count);
   CAIRN_CHECK(masters[0].Put(std::string(kTailsByDefaultKey)).ok() && AwaitTails());
+  CAIRN_CHECK(masters[0].Offer("first piece"));  // the later ones stay out of etcd
+  RunFor(10);
 }
 
 bool LogGroup::AwaitTails() {

@@ -280,6 +280,8 @@ constexpr RuleScenario kRuleScenarios[] = {
     SCENARIO(kPiecesOfThisEpoch, DroppedPieceStaysDropped),
     SCENARIO(kDamageIsNoEnd, RottenTailEndsNoTerm),
     SCENARIO(kOldTailsAreDetected, OldTailEndsNoTerm),
+    SCENARIO(kFirstPieceIsLogged, TailOfAnEarlierListEndsNoTerm),
+    SCENARIO(kFirstPieceIsLogged, TailOfAnEarlierTermEndsNoTerm),
     SCENARIO(kAppliedBytesAreSkipped, FormerLeaderNeverGoesBack),
 };
 #undef SCENARIO

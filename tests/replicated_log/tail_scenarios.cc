@@ -100,14 +100,14 @@ bool NewTailEndsNoTerm(LogGroup& group) {
   return YieldsToAnIntactTail(group, &ModelTail::Wipe);
 }
 
-// Both terms put a piece at the same offset.
+// The piece of the first term begins where the log of the second ends.
 bool DroppedPieceStaysDropped(LogGroup& group) {
   group.FormWithTails();
   MetaTxn txn(group[0].store->Latest());
   txn.Put(Family::kMeta, "rejected", "value");
   EXPECT_TRUE(group[0].process->log().BeginAppend(txn, [] {}) && group[0].process->Resign("m2").ok());
-  EXPECT_TRUE(group.AwaitTails() && group[2].Offer("answered"));
-  return SuccessorHas(group, "answered") && !group[1].Has("rejected");
+  EXPECT_TRUE(group.AwaitTails());
+  return SuccessorHas(group, "first piece") && !group[1].Has("rejected");
 }
 
 bool RottenTailEndsNoTerm(LogGroup& group) {
@@ -121,6 +121,28 @@ bool OldTailEndsNoTerm(LogGroup& group) {
   const std::string old = group[1].tail.written;
   EXPECT_TRUE(group[0].Offer("earlier"));
   group.RunFor(300);
+  return YieldsToAnIntactTail(group, [&](ModelTail& tail) { tail.written = old; });
+}
+
+bool TailOfAnEarlierListEndsNoTerm(LogGroup& group) {
+  group.FormWithTails();
+  const std::string old = group[1].tail.written;
+  EXPECT_TRUE(group[0].Offer("earlier"));
+  group[2].Kill();
+  group.RunFor(10'000);
+  EXPECT_FALSE(group[0].process->View().uses_tails);
+  group.Start(group[2]);
+  EXPECT_TRUE(group.AwaitTails() && group[0].Offer("first of this list"));
+  return YieldsToAnIntactTail(group, [&](ModelTail& tail) { tail.written = old; });
+}
+
+bool TailOfAnEarlierTermEndsNoTerm(LogGroup& group) {
+  group.FormWithTails();
+  const std::string old = group[1].tail.written;
+  EXPECT_TRUE(group[0].Offer("earlier"));
+  EXPECT_TRUE(group[0].process->Resign("m2").ok() && group.AwaitTails());
+  EXPECT_TRUE(group[2].process->Resign("m0").ok() && group.AwaitTails());
+  EXPECT_TRUE(group[0].Offer("first of this term"));
   return YieldsToAnIntactTail(group, [&](ModelTail& tail) { tail.written = old; });
 }
 

@@ -16,6 +16,8 @@ bool NewTailEndsNoTerm(LogGroup& group);
 bool DroppedPieceStaysDropped(LogGroup& group);
 bool RottenTailEndsNoTerm(LogGroup& group);
 bool OldTailEndsNoTerm(LogGroup& group);
+bool TailOfAnEarlierListEndsNoTerm(LogGroup& group);
+bool TailOfAnEarlierTermEndsNoTerm(LogGroup& group);
 bool FormerLeaderNeverGoesBack(LogGroup& group);
 
 }  // namespace cairn::master

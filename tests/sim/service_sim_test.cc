@@ -221,8 +221,8 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
 }
 
 TEST_F(ServiceSimulator, SeveralMastersPassEveryDrill) {
-  const Sums sums = Run(Focus::kMasterDrills, 9);
-  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 9);
+  const Sums sums = Run(Focus::kMasterDrills, 10);
+  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 10);
 }
 
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {

@@ -107,6 +107,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       LogCanary("only_witnesses_succeed", master::LogRule::kOnlyWitnessesSucceed, "spoilt tail"),
       LogCanary("damage_is_no_end", master::LogRule::kDamageIsNoEnd, "spoilt tail"),
       LogCanary("old_tails_are_detected", master::LogRule::kOldTailsAreDetected, "spoilt tail"),
+      LogCanary("first_piece_is_logged", master::LogRule::kFirstPieceIsLogged, "tail of an earlier list"),
   };
   return canaries;
 }

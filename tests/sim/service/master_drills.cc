@@ -16,7 +16,7 @@ void MasterDrills::Run(std::string_view name, uint64_t seed) {
       {"dead standby", &MasterDrills::LoseStandby},   {"wiped standby", &MasterDrills::WipeStandby},
       {"lost replies", &MasterDrills::LoseReplies},   {"no quorum", &MasterDrills::LoseQuorum},
       {"frozen leader", &MasterDrills::FreezeLeader}, {"handover", &MasterDrills::HandOver},
-      {"spoilt tail", &MasterDrills::SpoilTail},
+      {"spoilt tail", &MasterDrills::SpoilTail},      {"tail of an earlier list", &MasterDrills::RelistTail},
   };
   const Drill* drill =
       name.empty() ? &kDrills[seed % std::size(kDrills)] : std::ranges::find(kDrills, name, &Drill::name);
@@ -112,6 +112,23 @@ void MasterDrills::SpoilTail() {
   if (fault == 2) tail.written = earlier;
   if (fault == 3 && !tail.written.empty()) ++tail.written[tail.last_offset];
   tail.synced = tail.written;
+  first.Boot();
+  run_(7'000);
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::Boot);
+}
+
+// As above, right after the tails have come into use again.
+void MasterDrills::RelistTail() {
+  ReplicatedMaster& first = group_.AnyStandby();
+  run_(2'000);
+  first.Crash();
+  const std::string earlier = first.tail().synced;
+  for (int ms = 0; ms < 10'000 && !group_.etcd().Head().witnesses().empty(); ms += 10) run_(10);
+  first.Boot();
+  run_(100);
+  for (int ms = 0; ms < 10'000 && group_.leader().Position().ahead_bytes() == 0; ++ms) run_(1);
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::LosePower);
+  first.tail().written = first.tail().synced = earlier;
   first.Boot();
   run_(7'000);
   std::ranges::for_each(group_.members(), &ReplicatedMaster::Boot);

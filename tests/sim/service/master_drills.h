@@ -31,6 +31,7 @@ class MasterDrills {
   void FreezeLeader();
   void HandOver();
   void SpoilTail();
+  void RelistTail();
   void LoseReplies();
   void LoseQuorum();
   void LoseStandby();
