@@ -11,6 +11,7 @@
 
 #include "chunkserver/cold/cold_jobs.h"
 #include "chunkserver/cold/cold_reads.h"
+#include "chunkserver/control/closed_epochs_keeper.h"
 #include "chunkserver/control/security_keeper.h"
 #include "chunkserver/disks/disk_work.h"
 #include "chunkserver/service/data_metrics.h"
@@ -59,6 +60,7 @@ class ChunkServer::Impl {
     CAIRN_ASSIGN_OR_RETURN(disks_, DiskSet::Make(std::move(disks), options_.load_progress));
     const DiskIdentity on_disk = disks_->identity();
     if (on_disk.cluster) disks_->AwaitMaster();  // before anybody can ask; a server that never joined promised nothing
+    disks_->CloseEpochsBelow(ClosedEpochsKeeper(disks_->WorkingDirectories()).Get());
     IdentityValues values{on_disk.cluster, on_disk.server, on_disk.server_uuid, BootUuid(),
                           Uuid::Random().low};
     if (!values.server_uuid) values.server_uuid = Uuid::Random();

@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "chunkserver/control/closed_epochs_keeper.h"
 #include "chunkserver/control/directory_keeper.h"
 #include "chunkserver/control/history_keeper.h"
 #include "chunkserver/control/outbox.h"
@@ -99,6 +100,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
         history_(disks->WorkingDirectories()),
         directory_(disks->WorkingDirectories()),
         restores_(disks->WorkingDirectories(), "RESTORES"),
+        closed_(disks->WorkingDirectories()),
         known_security_(disks->WorkingDirectories()),
         finder_({.addresses = options_.masters,
                  .cluster_id = identity->Get().cluster ? identity->Get().cluster.ToString() : "",
@@ -111,6 +113,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
 
   void Start() {
     restores_.Set(restores_.Get());  // for disks that are new
+    closed_.Set(disks_->closed_below());
     if (options_.probe_peers) prober_.emplace(options_.keyring, clock_);
     thread_ = std::thread([this] {
       pthread_setname_np(pthread_self(), "control");
@@ -259,6 +262,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       if (message.has_stripe() && callbacks_.stripe) callbacks_.stripe(std::move(*message.mutable_stripe()));
       if (message.has_heartbeat_reply()) TakeHeartbeatReply(message.heartbeat_reply());
       for (const uint64_t chunk : message.classes().chunks()) disks_->TakeClass(ChunkId{chunk}, message.classes().storage_class());
+      if (message.has_written_in()) CloseEpochs(message.written_in());
       if (message.has_written_in() && !answerer.joinable()) {
         answerer = std::thread([this, outbox, epochs = message.written_in().epochs()] { TellWrittenIn(epochs, outbox.get()); });
       }
@@ -429,6 +433,13 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     if (outbox->Push(std::move(rest))) CAIRN_LOG(Info, "reported {} replicas", count);
   }
 
+  // So that the answer stays true. The limit may also fall, since this master gives out the epochs from there on.
+  void CloseEpochs(const proto::WrittenInRequest& question) {
+    if (question.epochs().empty() || !options_.rules.Hold(ServerRule::kForgottenIsClosed)) return;
+    disks_->CloseEpochsBelow(Epoch(question.epochs().rbegin()->below()));
+    closed_.Set(disks_->closed_below());
+  }
+
   void TellWrittenIn(const google::protobuf::RepeatedPtrField<proto::EpochRange>& epochs, Outbox* outbox) {
     proto::ChunkserverMessage rest;
     Status status;
@@ -495,6 +506,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   HistoryKeeper history_;
   DirectoryKeeper directory_;
   KeptOnDisks restores_;
+  ClosedEpochsKeeper closed_;
   SecurityKeeper known_security_;
   discovery::LeaderFinder finder_;
   std::optional<PeerProber> prober_;

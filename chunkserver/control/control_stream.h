@@ -16,6 +16,7 @@
 
 #include "chunkserver/access/access_policy.h"
 #include "chunkserver/control/command_executor.h"
+#include "chunkserver/control/server_rules.h"
 #include "chunkserver/disks/disk_balancer.h"
 #include "chunkserver/disks/disk_set.h"
 #include "chunkserver/service/server_identity.h"
@@ -42,6 +43,7 @@ struct ControlStreamOptions {
   bool probe_peers = false;                    // see peer_prober.h
   DiskBalancer* balancer = nullptr;            // gets the master's orders; may be null
   std::vector<Uuid> retired_disks = {};        // as in proto::Register
+  ServerRules rules = {};
 };
 
 class ControlStream {

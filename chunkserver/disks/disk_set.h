@@ -62,6 +62,9 @@ class DiskSet : public DiskTable {
   // Distrust if one is missing) an absent replica promises and takes nothing (kUnavailable); those that are here go on.
   void AwaitMaster() { awaits_master_.store(true); }
   void MasterAnswered() { awaits_master_.store(false); }
+  // A master cannot fence the leases that it has forgotten. So no writer begins on existing data in an epoch below this one.
+  void CloseEpochsBelow(Epoch below) { closed_below_.store(below.value()); }
+  Epoch closed_below() const { return Epoch(closed_below_.load()); }
   // The chunk belongs on a disk with this tag. Never waits for a disk.
   void TakeClass(ChunkId chunk, const std::string& storage_class);
   WantedClasses& classes() { return classes_; }
@@ -189,6 +192,7 @@ class DiskSet : public DiskTable {
   Result<StorePtr> FindOrPlace(ChunkId chunk, bool replace_failed = false);
 
   std::atomic<bool> awaits_master_{false};
+  std::atomic<uint64_t> closed_below_{0};
   std::atomic<bool> tracks_locations_{false};  // a single disk needs no table, until a second one is added
   bool listed_first_disk_ = false;             // by TrackLocations
   WantedClasses classes_;

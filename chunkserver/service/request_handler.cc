@@ -77,13 +77,26 @@ Status RequestHandler::CheckMutation(const wire::MutateRequest& request,
   return Status::Ok();
 }
 
+// Checks again afterwards: the master may have been told meanwhile that nothing was written in this epoch.
+template <typename Change>
+Status RequestHandler::UnlessClosed(Epoch epoch, Stamp base, replication::ReplicaInfo* info, const Change& change) const {
+  const auto open = [&] { return base == Stamp{} || epoch >= disks_->closed_below(); };
+  if (open()) {
+    CAIRN_RETURN_IF_ERROR(change());
+    if (open()) return Status::Ok();
+  }
+  (void)disks_->Query(info->chunk, info);  // a refusal shows the replica too, if it is here
+  return {StatusCode::kFenced, "epoch " + ToString(epoch) + " is from before the master lost power or was restored"};
+}
+
 wire::MutateReply RequestHandler::Mutate(const wire::MutateRequest& request,
                                          std::span<const std::byte> data) const {
   wire::MutateReply reply;
   reply.info.chunk = request.mutation.chunk;
   reply.status = CheckMutation(request, data);
   if (!reply.status.ok()) return reply;
-  reply.status = disks_->Mutate(request, data, &reply.info);
+  reply.status = UnlessClosed(request.mutation.epoch, request.mutation.begin.value_or(Stamp{}), &reply.info,
+                              [&] { return disks_->Mutate(request, data, &reply.info); });
   if (reply.status.code() != StatusCode::kCorrupt) return reply;
   // What was damaged on the way is told apart from what is damaged on the disk. The store has checked it
   // already; only for this question is it looked at again.
@@ -152,8 +165,9 @@ wire::BatchReply RequestHandler::Begin(const wire::BeginRequest& request) const 
   for (size_t i = 0; i < request.items.size(); ++i) {
     const wire::BeginItem& item = request.items[i];
     reply.items[i].info.chunk = item.chunk;
+    const auto begin = [&] { return disks_->Begin(item.chunk, item.epoch, item.base, &reply.items[i].info); };
     reply.items[i].status = item.chunk
-                                ? disks_->Begin(item.chunk, item.epoch, item.base, &reply.items[i].info)
+                                ? UnlessClosed(item.epoch, item.base, &reply.items[i].info, begin)
                                 : Status(StatusCode::kInvalidArgument, "a begin names no chunk");
   }
   return reply;

@@ -52,6 +52,9 @@ class RequestHandler {
   DiskSet* disks() const { return disks_; }
 
  private:
+  // Runs a writer's change that begins `epoch` on `base`, as DiskSet::closed_below allows.
+  template <typename Change>
+  Status UnlessClosed(Epoch epoch, Stamp base, replication::ReplicaInfo* info, const Change& change) const;
   ReadAnswer Answer(const wire::ReadRequest& request, Result<ReadData> read) const;
 
   DiskSet* const disks_;

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "chunkserver/control/directory_keeper.h"
+#include "chunkserver/service/request_handler.h"
 #include "common/features.h"
 #include "common/replication/range_digest.h"
 #include "tests/chunkserver/fake_master.h"
@@ -188,6 +189,42 @@ TEST_F(ControlTest, WhatWasWrittenInForgottenEpochsIsTold) {
   std::set<uint64_t> told;
   for (const auto& replica : master().AskWrittenIn(kFirst, 1000, 1003)) told.insert(replica.chunk());
   EXPECT_EQ(told, (std::set<uint64_t>{900, 901, 902}));
+}
+
+// A writer's first mutation in `epoch`, to a chunk that was last written in epoch 5.
+StatusCode BeginsOnData(TestChunkServer& server, ChunkId chunk, uint64_t epoch) {
+  WriteTo(server.server->disks(), chunk, {Epoch{5}, 1}, 100);
+  const auto data = Pattern(200, epoch);
+  const RequestHandler handler(&server.server->disks(), nullptr, nullptr);
+  const Status status = handler.Mutate(WriteRequest(chunk, {Epoch{epoch}, 2}, Stamp{Epoch{5}, 1}, 0, data), data).status;
+  replication::ReplicaInfo info;
+  EXPECT_TRUE(server.server->disks().Query(chunk, &info).ok());
+  EXPECT_EQ(info.length, status.ok() ? 200u : 100u);
+  EXPECT_EQ(handler.Begin({{{chunk, Epoch{epoch}, {Epoch{5}, 1}}}}).items[0].status.code(), status.code());
+  return status.code();
+}
+
+TEST_F(ControlTest, NoWriterBeginsInForgottenEpochsOnceTheyWereTold) {
+  const DataDirectory data;
+  const auto start = [&](TestChunkServer& server, FakeMaster& master) {
+    auto disks = server.MemoryDisksFor(1);
+    disks[0].path = data.path();
+    server.Start(TestChunkServer::Options(master.address()), std::move(disks));
+    master.WaitForHeartbeat(kFirst);
+  };
+  {
+    FakeMaster forgetful({.cluster = kTestCluster});
+    TestChunkServer server;
+    start(server, forgetful);
+    EXPECT_EQ(BeginsOnData(server, ChunkId{1}, 19), StatusCode::kOk);
+    EXPECT_EQ(forgetful.AskWrittenIn(kFirst, 10, 20).size(), 1u);
+    EXPECT_EQ(BeginsOnData(server, ChunkId{2}, 19), StatusCode::kFenced);
+    EXPECT_EQ(BeginsOnData(server, ChunkId{3}, 20), StatusCode::kOk);
+  }
+  start(server_, master());
+  EXPECT_EQ(BeginsOnData(server_, ChunkId{4}, 19), StatusCode::kFenced) << "after a restart";
+  master().AskWrittenIn(kFirst, 6, 15);
+  EXPECT_EQ(BeginsOnData(server_, ChunkId{5}, 19), StatusCode::kOk) << "a restored master gives it out again";
 }
 
 TEST_F(ControlTest, HeartbeatsTellSpaceAndFailures) {

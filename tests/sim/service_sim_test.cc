@@ -94,6 +94,12 @@ TEST_F(ServiceSimulator, ChunksCoolAndWarmAmongFaults) {
   EXPECT_GT(Run(Focus::kRotatedRestore, 20, kCold).marks["a forgotten stripe was found"], 0u);
 }
 
+TEST_F(ServiceSimulator, ALateWriteNeedsALeaseThatTheMasterKnows) {
+  Sums sums = Run(Focus::kLateWriter, 15);
+  EXPECT_GT(sums.marks["a late write was acknowledged"], 0u);
+  EXPECT_GT(sums.marks["a late write was refused"], 0u);
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

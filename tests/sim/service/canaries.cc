@@ -42,6 +42,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("lost_stays_lost", ServiceRule::kLostStaysLost, Focus::kLostSession, 1000),
       Canary("erase_after_durable_delete", ServiceRule::kEraseAfterDurableDelete, Focus::kMasterPower, 300),
       Canary("forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 300),
+      {"forgotten_is_closed", 100, {.server_rules = {chunkserver::ServerRule::kForgottenIsClosed}, .focus = Focus::kLateWriter, .mix = 0}},
       Canary("activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 300),
       Canary("fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 1000),
       Canary("forks_are_adopted", ServiceRule::kForksAreAdopted, Focus::kRotatedRestore, 300),
@@ -116,6 +117,7 @@ ServiceOptions WithAllRules(ServiceOptions options) {
   options.service_rules = {};
   options.log_rules = {};
   options.client_rules = {};
+  options.server_rules = {};
   return options;
 }
 

@@ -63,6 +63,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
       return (mix & (kFailover | kCold)) | kRestore;
     case Focus::kVolumes:
       return mix & (kFailover | kQuotas | kDrains);
+    case Focus::kLateWriter:
+      return mix & kQuotas;
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:
@@ -89,7 +91,8 @@ Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
   if (options.focus == Focus::kConversions) count = 6;
   for (NodeId node = 1; node <= count; ++node) {
     kernel.AddMachine(node, NewClock());
-    servers.push_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node, masters.addresses()));
+    servers.push_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node, masters.addresses(),
+                                                   options.server_rules));
   }
   if (options.focus == Focus::kConversions) servers[1]->ShareHostWith(*servers[0]);
   gateway.trace_messages = options.trace_messages;
@@ -198,11 +201,12 @@ bool Cluster::Await(const std::string& goal, int64_t patience_ms,
   return false;
 }
 
-bool Cluster::Do(const std::string& goal, const std::function<Status(const App&)>& work) {
+bool Cluster::Do(const std::string& goal, const std::function<Status(const App&)>& work, ClientNode* by) {
+  if (by == nullptr) by = clients.back().get();
   Status status(StatusCode::kTimeout, "no answer");
   return Await(goal, 90'000, [&] {
     if (status.ok()) return std::string();
-    if (clients.back()->idle()) clients.back()->Start([&](const App& app) { status = work(app); });
+    if (by->idle()) by->Start([&](const App& app) { status = work(app); });
     return status.ToString();
   });
 }

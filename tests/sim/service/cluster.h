@@ -35,8 +35,8 @@ class Cluster {
   void RunFor(int64_t duration_ms);
   // Runs until `why_not` is empty and no application is at work. Fails the run if that takes too long.
   bool Await(const std::string& goal, int64_t patience_ms, const std::function<std::string()>& why_not);
-  // Has the newest client repeat `work` until it succeeds. Fails the run if that takes too long.
-  bool Do(const std::string& goal, const std::function<Status(const App&)>& work);
+  // Has `by` or the newest client repeat `work` until it succeeds. Fails the run if that takes too long.
+  bool Do(const std::string& goal, const std::function<Status(const App&)>& work, ClientNode* by = nullptr);
 
   const ServiceOptions options;
   Kernel& kernel;

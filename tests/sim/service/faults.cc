@@ -195,7 +195,7 @@ void Faults::FocusedFault(Focus focus) {
     case Focus::kDisks:
       return DiskFault();
     case Focus::kForgottenLease:
-      return ForgetLease();
+      return world_.Chance(500) ? ForgetLease() : ForgetLeaseOfAbsentWriter();
     case Focus::kForgetfulServer:
       return ForgetfulServer();
     case Focus::kLostAnswer:
@@ -282,6 +282,23 @@ void Faults::ForgetLease() {
     StopMaster(true);
     for (const auto& server : cluster_.servers)
       Separate(server->node(), masters_.node(), world_.Between(0, 8'000));
+  });
+}
+
+// Its writes reach the chunkservers after the grace period.
+void Faults::ForgetLeaseOfAbsentWriter() {
+  if (LeftMs() < 9'000) return;
+  const int64_t delay_ms = world_.Between(50, 800);
+  const int64_t away_ms = world_.Between(5'000, 8'000);
+  masters_.StallDisk(world_.now() + delay_ms + 100);
+  const NodeId writer = AnyClient().node();
+  for (const auto& server : cluster_.servers) world_.Cut(writer, server->node(), delay_ms + away_ms);
+  After(delay_ms, [this, writer, away_ms] {
+    if (!masters_.up()) return;
+    world_.CountFault("the master lost power while a writer was cut off");
+    Separate(writer, masters_.node(), away_ms + 500);
+    if (world_.Chance(500)) world_.Pause(writer, away_ms);
+    StopMaster(true);
   });
 }
 

@@ -40,6 +40,7 @@ class Faults {
   void CutPowerAfterSession();
   void CutPowerOnceLost(NodeId client, int64_t until);
   void ForgetLease();
+  void ForgetLeaseOfAbsentWriter();
   void Blackout();
   void ForgetfulServer();
   void LoseAnswer(int64_t until);

@@ -9,8 +9,13 @@
 namespace cairn::sim::service {
 
 ServerNode::ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, NodeId node,
-                       std::vector<std::string> masters)
-    : kernel_(*kernel), timeline_(*timeline), watch_(*watch), node_(node), masters_(std::move(masters)) {
+                       std::vector<std::string> masters, chunkserver::ServerRules rules)
+    : kernel_(*kernel),
+      timeline_(*timeline),
+      watch_(*watch),
+      node_(node),
+      masters_(std::move(masters)),
+      rules_(rules) {
   disks_.emplace_back(kernel, watch);
 }
 
@@ -33,7 +38,8 @@ void ServerNode::Run() {
                   .host_id = NodeName(host_),
                   .version = "simulated",
                   .backoff_max_ms = 300,
-                  .silence_ms = 2'500},
+                  .silence_ms = 2'500,
+                  .rules = rules_},
       .reclaim = {.defragment_bytes_per_second = 0},
       .monitor = {.hung_after_ms = 0}};
   disk().Reopen();

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "chunkserver/control/server_rules.h"
 #include "tests/sim/os/kernel.h"
 #include "tests/sim/service/model_store.h"
 #include "tests/sim/service/timeline.h"
@@ -16,7 +17,7 @@ namespace cairn::sim::service {
 class ServerNode {
  public:
   ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, NodeId node,
-             std::vector<std::string> masters);
+             std::vector<std::string> masters, chunkserver::ServerRules rules);
 
   NodeId node() const { return node_; }
   ServerId id() const { return ServerId(node_); }
@@ -44,6 +45,7 @@ class ServerNode {
   const NodeId node_;
   NodeId host_ = node_;
   const std::vector<std::string> masters_;
+  const chunkserver::ServerRules rules_;
   std::deque<ModelStore> disks_;
   bool destroyed_ = false;
 };

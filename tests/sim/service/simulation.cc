@@ -10,6 +10,7 @@
 #include "tests/sim/service/disaster.h"
 #include "tests/sim/service/faults.h"
 #include "tests/sim/service/grant_watch.h"
+#include "tests/sim/service/late_writer_drill.h"
 #include "tests/sim/service/master_drills.h"
 #include "tests/sim/service/master_watch.h"
 #include "tests/sim/service/own_process.h"
@@ -107,6 +108,7 @@ class Simulation {
     const Focus focus = options_.focus;
     InUse().site().errors_allowed = focus != Focus::kCalm && focus != Focus::kFrozenRelay && focus != Focus::kMasterDrills;
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
+    if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);
     if (cluster_.Has(kCold)) BeginColdSeasons(cluster_, options_.hostile_ms / (focus == Focus::kCalm ? 2 : 1));

@@ -7,6 +7,7 @@
 // Thread-safety: each run is a child process, so the caller must have no other thread.
 #pragma once
 
+#include "chunkserver/control/server_rules.h"
 #include "client/files/client_rules.h"
 #include "common/service_rules.h"
 #include "master/replication/options.h"
@@ -20,7 +21,7 @@ namespace cairn::sim::service {
 // Which faults have to meet in one moment; kAny: the seed chooses one of those before it. kTakeBack: servers restart often, so that
 // writers drop them and ask for them back.
 // kDisks: disks that are full or slow, and servers that come back when their copies were replaced long ago.
-// kForgottenLease: a writer and the master go in one moment, and chunkservers find the new master late.
+// kForgottenLease: a writer and the master go in one moment, and chunkservers find the new master late. Or the writer returns late.
 // kLostAnswer: the master goes while the answer to a recall is on its way.
 // kForgetfulServer: one chunkserver forgets what it confirmed to a writer that is gone.
 // kAdministrators: faults as they come, while servers are drained, removed and lose their disks and the policy changes.
@@ -38,8 +39,9 @@ namespace cairn::sim::service {
 // kTrimmers: as kDeafClients, while record files are consumed and trimmed.
 // kVolumes: two clients work in each of two volumes, and one is cut off as the master goes. Odd seeds have a tiny lease budget.
 // kConversions: faults strike at the steps of cooling and warming, and two of six servers share a host.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions };
-inline constexpr Focus kLastFocus = Focus::kConversions;
+// kLateWriter: late_writer_drill.h.
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions, kLateWriter };
+inline constexpr Focus kLastFocus = Focus::kLateWriter;
 
 // The features that meet in a run.
 enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256 };
@@ -53,6 +55,7 @@ struct ServiceOptions {
   ServiceRules service_rules;
   master::LogRules log_rules;
   client::ClientRules client_rules;
+  chunkserver::ServerRules server_rules;
   bool trace = false;
   bool trace_messages = false;  // to and from the masters
   Focus focus = Focus::kAny;
