@@ -75,6 +75,9 @@ void Disaster::FillDisks() {
     cluster_.servers[i]->disk().Fill(INT64_MAX);
   }
   cluster_.RunFor(3'000);
+  // A step has up to 20 writes. Each opens its chunk again, and a hard mount tries it for 12 s.
+  cluster_.SetQuiet(true);
+  if (!cluster_.Await("calls end on full disks", 600'000, [] { return ""; })) return;
   Await("recovery ends on full disks", [this]() -> std::string {
     const auto open = master::OpenChunks(cluster_.masters.core()->txn(), {}, 1);
     return open.empty() ? "" : "chunk " + ToString(open.front().chunk) + " is still open";
