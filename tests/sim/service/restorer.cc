@@ -34,7 +34,9 @@ void Restorer::AcceptLosses() {
   }
   if (!backup_ || site.now() < accept_from_ms_) return;
   cluster_.masters.Post([this](master::TestMaster& core) {
-    for (const ChunkId chunk : master::AllChunks(*backup_->Latest(), {}, SIZE_MAX)) {
+    const ChunkId first_new(master::ReservedIds(*backup_->Latest()).chunks_below());
+    for (const ChunkId chunk : master::AllChunks(core.txn(), {}, SIZE_MAX)) {
+      if (chunk >= first_new) continue;
       const auto record = master::ChunkRecordOf(core.txn(), chunk);
       if (!record || !core.parts().losses.LossOf(chunk, *record)) continue;
       proto::AcceptLossRequest request;

@@ -17,7 +17,8 @@ class Restorer {
   // Keeps the previous backup if no master leads.
   void BackUp();
   void Restore();
-  // Of chunks from the backup. The workloads notice if one of theirs is among them.
+  // Of chunks from before the restore: those of the backup, and those that a client has brought back.
+  // The workloads notice if one of theirs is among them.
   void AcceptLosses();
 
  private:
