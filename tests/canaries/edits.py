@@ -332,7 +332,7 @@ CANARIES = [
     Canary("truncation_counts_once", "master/state/pending_shrinks.cc",
            "if (!applied(record.shrink_seq()))",
            'if (!applied(record.shrink_seq()) || (Broken("truncation_counts_once") && record.later_shrinks_size() > 0))',
-           "service_sim_test", "ServiceSimulator.WritersDieBetweenTruncationsOfOneChunk"),
+           "state_test", "ShrinkTest.ALostTruncationDoesNotBringAnEarlierOneBack"),
     Canary("truncation_is_of_its_lease", "master/state/pending_shrinks.cc",
            "if (record->writer_lease() == 0 &&",
            'if (!Broken("truncation_is_of_its_lease") && record->writer_lease() == 0 &&',
