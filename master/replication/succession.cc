@@ -77,7 +77,12 @@ Status EndTermFromTail(LogClient& client, const LogState& state, const proto::Lo
   next.clear_confirmed();
   const LogKeys& keys = client.keys();
   KvTxn txn{.compares = {{keys.Head(), state.head.bytes}}};
-  // The leader never runs further ahead than one part holds.
+  // The leader never runs further ahead than one part holds. With more, it has gone on since the head was
+  // read, and etcd might refuse the request for its size.
+  if (pieces.data.size() > client.options().part_bytes) {
+    CAIRN_ASSIGN_OR_RETURN(const KvReply unchanged, client.Txn(txn));
+    if (!unchanged.succeeded) return Status::Ok();
+  }
   if (!pieces.data.empty() && client.Holds(LogRule::kSuccessorAppendsTail)) {
     *next.mutable_end() = PositionAfter(head.end(), head.epoch(), pieces.data);
     proto::LogRecord record;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "master/replication/log_position.h"
+#include "master/replication/succession.h"
 #include "tests/replicated_log/log_group.h"
 
 namespace cairn::master {
@@ -58,6 +59,27 @@ TEST(TailsTest, ATailThatWasPutBackByMomentsYieldsToOneThatHasReported) {
   group.RunFor(1000);
   group.Start(group[2]);
   EXPECT_EQ(group.AwaitLeader(), &group[2]);
+}
+
+TEST(TailsTest, AStandbyThatReadAnOldHeadSendsNoOversizedRequest) {
+  LogGroup group;
+  group.options.part_bytes = 1024;
+  group.etcd.limits().request_bytes = 2048;
+  group.FormWithTails();
+  ReplicationOptions options = group[1].options;
+  options.witness = group[1].witness.get();
+  LogClient client(&group.etcd, options);
+  const Result<LogState> old = client.Read();
+  ASSERT_TRUE(old.ok());
+  for (int i = 0; i < 5; ++i) {
+    ASSERT_TRUE(group[0].Offer("key", std::string(600, 'x')));
+    group.RunFor(20);
+  }
+  ASSERT_GT(options.witness->After(old->head->end(), old->head->epoch()).data.size(), 2048U);
+  const auto revision = group.etcd.revision();
+  const Status ended = EndTermFromTail(client, *old, old->head->end());
+  EXPECT_TRUE(ended.ok()) << ended.ToString();
+  EXPECT_EQ(group.etcd.revision(), revision);
 }
 
 TEST(TailsTest, ATailThatIsGoneWithItsDirectoryIsNotCountedOn) {

@@ -101,8 +101,11 @@ EtcdNode::Reply EtcdConnection::Call(EtcdNode::Request request, int64_t timeout_
 Result<master::KvReply> EtcdConnection::Txn(const master::KvTxn& txn, int64_t timeout_ns) {
   const auto execute = [&world = world_, node = node_, txn](master::ModelKv& model) {
     EtcdNode::Reply reply = model.Txn(txn, 0);
-    if (reply.code() == StatusCode::kInvalidArgument)
-      world.Fail("etcd rejects a request of " + NodeName(node) + ": " + reply.status().message());
+    if (reply.code() == StatusCode::kInvalidArgument) {
+      std::string puts;
+      for (const auto& put : txn.puts) puts += "; " + put.key + ": " + std::to_string(put.value.size());
+      world.Fail("etcd rejects a request of " + NodeName(node) + ": " + reply.status().message() + puts);
+    }
     return reply;
   };
   return Call(execute, timeout_ns);
