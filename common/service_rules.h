@@ -64,6 +64,7 @@ enum class ServiceRule : uint8_t {
   kTrimmedIsUndecided,      // nor is it sent again if its place was trimmed meanwhile (record_appender.cc)
   kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)
   kCreditIsCounted,         // quota credit that one writer holds is not granted to another (credit_table.cc)
+  kRollBackIsTold,          // a sync fails if a power cut took earlier writes from every replica (loss_detector.cc)
   // Cold data.
   kStripeIsVerified,     // a stripe is decoded and compared before it replaces replicas (cooler.cc)
   kWritersBeatCooling,   // a stripe is discarded if its chunk was written meanwhile (cooler.cc)

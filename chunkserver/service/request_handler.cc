@@ -209,9 +209,14 @@ wire::ExtentsReply RequestHandler::Extents(const wire::ExtentsRequest& request) 
 
 void RequestHandler::Flush(wire::FlushRequest request, std::function<void(wire::BatchReply)> done) const {
   if (request.chunks.empty()) {
-    return disks_->FlushAll([done = std::move(done)](std::span<const Status> flushed) {
+    ReplicaInfo all;  // tells the client which of its earlier writes this server may have forgotten
+    for (const auto& store : disks_->stores()) {
+      all.amnesic |= store->amnesic() && !store->failed();
+      all.promised = std::max(all.promised, store->epoch_floor());
+    }
+    return disks_->FlushAll([all, done = std::move(done)](std::span<const Status> flushed) {
       wire::BatchReply reply;
-      for (const Status& status : flushed) reply.items.push_back({.status = status});
+      for (const Status& status : flushed) reply.items.push_back({.status = status, .info = all});
       done(std::move(reply));
     });
   }

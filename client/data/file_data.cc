@@ -67,6 +67,7 @@ struct FileDataParts {
 .window = context.window,
                   .written = context.written,
                   .relay = context.relay,
+                  .unsynced = context.unsynced,
                   .monitor = monitor,
                   .shape = shape,
                   .changes = prefetcher,
@@ -165,6 +166,10 @@ class FileDataHandle final : public FileData {
   WriteError LastWriteError() const override {
     const FileLock lock(file_->monitor);
     return file_->pipeline.failures().last();
+  }
+  void OnLossTold() override {
+    const FileLock lock(file_->monitor);
+    file_->pipeline.losses().OnLossTold();
   }
   int64_t AllocatedChange() const override {
     const FileLock lock(file_->monitor);

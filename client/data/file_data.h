@@ -44,6 +44,7 @@ class LocalReader;   // client/read/local_reader.h
 class RelaySender;   // client/relay/relay_sender.h
 class SealGatherer;  // client/write/seal_gatherer.h
 class SharedWindow;  // client/write/shared_window.h
+class UnsyncedWrites;  // client/write/unsynced_writes.h
 class WrittenTails;  // client/write/written_tails.h
 
 // What all files of one client share. Everything pointed to outlives every FileData made with it.
@@ -62,6 +63,7 @@ struct FileDataContext {
   WrittenTails* written = nullptr;  // may be null: what was written here is read again like everything else
   FilesAhead* ahead = nullptr;      // may be null: each file is asked for when it is read
   RelaySender* relay = nullptr;     // may be null: every write is sent to each member
+  UnsyncedWrites* unsynced = nullptr;  // may be null: a sync misses what was rolled back
   DataCounters* counters = nullptr;
   FileDataOptions options;
 };
@@ -86,6 +88,8 @@ class FileData {
   // Whether a quorum confirmed every change so far, also those without bytes.
   virtual bool Clean() const = 0;
   virtual WriteError LastWriteError() const = 0;
+  // The application got an error for lost changes. No later sync repeats it.
+  virtual void OnLossTold() {}
   // Bytes by which what was written here and is not sealed yet changes the space that the master counts; an upper bound between
   // two flushes.
   virtual int64_t AllocatedChange() const = 0;

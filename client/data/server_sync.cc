@@ -17,22 +17,24 @@ namespace {
 
 constexpr auto kLook = std::chrono::milliseconds(50);
 
-Status Outcome(const Status& transport, std::span<const std::byte> meta) {
+// The server's highest epoch floor.
+Result<Epoch> Outcome(const Status& transport, std::span<const std::byte> meta) {
   CAIRN_RETURN_IF_ERROR(transport);
   CAIRN_ASSIGN_OR_RETURN(const wire::BatchReply reply, wire::DecodeBatchReply(meta));
   CAIRN_RETURN_IF_ERROR(reply.status);
   // An older one had nothing to do for an empty list, and says so at once.
-  if (reply.items.empty()) return {StatusCode::kNotSupported, "its version cannot sync all of its disks; update it"};
+  if (reply.items.empty()) return Status(StatusCode::kNotSupported, "its version cannot sync all of its disks; update it");
   for (const wire::ReplicaItem& disk : reply.items) CAIRN_RETURN_IF_ERROR(disk.status);
-  return Status::Ok();
+  const replication::ReplicaInfo& all = reply.items.front().info;
+  return all.amnesic ? Epoch(UINT64_MAX) : all.promised;
 }
 
 }  // namespace
 
-Status SyncServers(const FileDataContext& context, int64_t timeout_ms) {
+Status SyncServers(const FileDataContext& context, int64_t timeout_ms, SyncedServers* synced) {
   struct Asked {
     ServerId server;
-    std::future<Status> answer;
+    std::future<Result<Epoch>> answer;
     SyncWatch watch;
   };
   std::vector<Asked> asked;
@@ -41,8 +43,9 @@ Status SyncServers(const FileDataContext& context, int64_t timeout_ms) {
   const int64_t began_ns = context.clock->NowNanos();
   const int64_t deadline_ns = began_ns + std::max(timeout_ms, SyncWatch::kTimeoutsPerSync * patience_ms) * kNanosPerMilli;
   for (const ServerEntry& server : context.servers->All()) {
+    if (synced != nullptr && !server.alive) synced->all_up = false;
     if (!server.alive) continue;
-    const auto answer = std::make_shared<std::promise<Status>>();
+    const auto answer = std::make_shared<std::promise<Result<Epoch>>>();
     asked.push_back({server.server, answer->get_future(), SyncWatch(server.server, began_ns, patience_ms)});
     context.counters->requests.fetch_add(1, std::memory_order_relaxed);
     context.transport->Call({server.server, server.address}, wire::MessageType::kFlush, net::SharedBytes::Own(wire::Encode(wire::FlushRequest{})), {},
@@ -61,12 +64,13 @@ Status SyncServers(const FileDataContext& context, int64_t timeout_ms) {
       for (Asked& each : asked) (void)each.watch.Poll(caller, now);  // the others' time runs too
       silent = now - std::max(began_ns, watch.Poll(caller, now)) >= timeout_ms * kNanosPerMilli;
     }
-    const Status status = answered()            ? answer.get()
+    const auto floor    = answered()            ? answer.get()
                           : silent              ? Status(StatusCode::kTimeout, "no answer in time")
                           : ThreadInterrupted() ? Status(StatusCode::kInterrupted, "interrupted before it answered")
                                                 : Status(StatusCode::kUnavailable, "it went down before it answered");
-    if (status.ok()) continue;
-    if (first.ok()) first = status;
+    if (floor.ok() && synced != nullptr) synced->floors.push_back(*floor);
+    if (floor.ok()) continue;
+    if (first.ok()) first = floor.status();
     names += (names.empty() ? "" : ", ") + context.servers->Describe(server);
   }
   return first.WithContext("what was written last may not be on the disks of " + names);

@@ -7,6 +7,7 @@
 #include <cstdint>
 
 #include "client/data/file_data.h"
+#include "client/write/unsynced_writes.h"
 #include "common/status.h"
 
 namespace cairn::client {
@@ -15,6 +16,6 @@ namespace cairn::client {
 // within timeout_ms of their last sign of life (SyncWatch),
 // or before the thread was interrupted (InterruptScope). Nobody waits for a server that is down or a disk that has
 // failed: the master has copies made from the others, and these are on disk then.
-Status SyncServers(const FileDataContext& context, int64_t timeout_ms);
+Status SyncServers(const FileDataContext& context, int64_t timeout_ms, SyncedServers* synced = nullptr);
 
 }  // namespace cairn::client

@@ -72,6 +72,7 @@ Status HandleTable::TakeError(OpenHandle& handle) {
     handle.attribute_losses_seen = losses;
   }
   if (write_failed) handle.file->write_failure_told = true;
+  if (!write_failed || error.status.code() == StatusCode::kIoError) handle.file->data->OnLossTold();
   return write_failed ? error.status : AttributesLost(handle.file->inode);
 }
 

@@ -5,6 +5,7 @@
 
 #include "client/files/open_file.h"
 #include "client/io/data_options.h"
+#include "client/transactions/tree_sync.h"
 #include "common/identity/keyring.h"
 
 namespace cairn::client {
@@ -121,7 +122,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       opens_(&session_, &cache_, &master_, &written_, &files_, &handles_, &holds_, &access_times_, &lowering_,
              &purger_, &attributes_, &lookups_, &writes_, parts.rules, parts.options.request_timeout_ms),
       mount_sync_(&shutdown_, &master_, &written_, &access_times_, &write_back_, parts.counters,
-                  parts.options.write_timeout_ms, std::move(parts.sync_servers)),
+                  parts.options.write_timeout_ms, std::move(parts.sync_servers), parts.unsynced),
       lock_ops_(&locks_, &handles_),
       trash_(&master_),
       policies_(&master_),
@@ -201,6 +202,13 @@ ClientStats ClientImpl::Stats() {
   stats.bytes_copied_here += copies_.copied_here_bytes();
   files_.ForEach([&](const OpenFile& file) { stats.dirty_bytes += file.data->DirtyBytes(); });
   return stats;
+}
+
+Status ClientImpl::SyncEverything() {
+  return mount_sync_.SyncEverything([this](InodeId inode) {
+    const Status synced = SyncOneFile(*this, Caller{}, inode);
+    return IsPathError(synced.code()) ? Status::Ok() : synced;
+  });
 }
 
 }  // namespace cairn::client

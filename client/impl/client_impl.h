@@ -231,7 +231,7 @@ class ClientImpl final : public Client {
   Status FsyncInode(InodeId inode) override { return syncs_.FsyncInode(inode); }
   Status Close(Handle handle) override { return opens_.Close(handle); }
   Status SyncAll() override { return mount_sync_.SyncAll(); }
-  Status SyncEverything() override { return mount_sync_.SyncEverything(); }
+  Status SyncEverything() override;
 
   uint64_t BeginLock(const LockRequest& request, LockDone done) override {
     return lock_ops_.BeginLock(request, std::move(done));

@@ -16,6 +16,7 @@
 #include "client/io/server_directory.h"
 #include "client/read/files_ahead.h"
 #include "client/session/session.h"
+#include "client/write/unsynced_writes.h"
 #include "common/clock.h"
 #include "common/service_rules.h"
 
@@ -33,10 +34,12 @@ struct ClientParts {
   const DataCounters* counters = nullptr;   // for Stats
   FilesAhead* files_ahead = nullptr;        // may be null; outlives the client
   CapabilityCache* capabilities = nullptr;  // likewise
+  UnsyncedWrites* unsynced = nullptr;       // likewise
   // Runs `work`, whose seals leave together at its end. Empty: they leave as they come.
   std::function<void(const std::function<void()>& work)> gather_seals;
-  std::function<void(Sender)> send_held;                   // what FileData::FlushThen left; may be empty
-  std::function<Status(int64_t timeout_ms)> sync_servers;  // see SyncServers; empty: there are none
+  std::function<void(Sender)> send_held;  // what FileData::FlushThen left; may be empty
+  // See SyncServers. Empty: there are none.
+  std::function<Status(int64_t timeout_ms, SyncedServers* synced)> sync_servers;
   std::shared_ptr<void> keep_alive;  // outlives everything that make_data_path's files use
   CacheListener* listener = nullptr;
   const Clock* clock = SystemClock::Get();

@@ -15,6 +15,7 @@
 #include "client/write/seal_gatherer.h"
 #include "client/write/shared_window.h"
 #include "client/data/server_sync.h"
+#include "client/write/unsynced_writes.h"
 #include "client/write/written_tails.h"
 #include "client/impl/client_impl.h"
 #include "common/daemon.h"
@@ -54,6 +55,7 @@ struct DataPath {
   SharedWindow window;
   ByteBudget clean;
   WrittenTails written;
+  UnsyncedWrites unsynced;
   DataCounters counters;
   CapabilityCache capabilities;
   Scheduler scheduler;
@@ -111,7 +113,10 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
     using Gather = net::DataClient::Gather;
     const Gather nothing_more(raw->client.get(), sender == Sender::kThisThread ? Gather::Leaving::kAtTheEnd : Gather::Leaving::kByTheLoop);
   };
-  parts.sync_servers = [raw = path.get()](int64_t timeout_ms) { return SyncServers(raw->context, timeout_ms); };
+  parts.sync_servers = [raw = path.get()](int64_t timeout_ms, SyncedServers* synced) {
+    return SyncServers(raw->context, timeout_ms, synced);
+  };
+  parts.unsynced = &path->unsynced;
   parts.service_rules = rules;
   parts.clock = clock;
   parts.keep_alive = path;
@@ -155,6 +160,7 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
                            [host_id](const ServerEntry& server) { return IsRemote(server, host_id); }, Uuid::Random().low,
                            raw->context.options.laggard_timeout_ms, rules});
     raw->context.relay = raw->relay.get();
+    if (rules.Hold(ServiceRule::kRollBackIsTold)) raw->context.unsynced = &raw->unsynced;
     raw->ahead_context = {raw->transport.get(), &raw->servers, clock, &raw->counters, raw->context.options};
     return
         [raw](InodeId inode, uint64_t chunk_bytes) { return MakeFileData(raw->context, inode, chunk_bytes); };

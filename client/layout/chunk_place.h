@@ -12,6 +12,12 @@
 
 namespace cairn::client {
 
+// As proto::ChunkRecovery.
+struct ChunkRecovery {
+  ChunkId chunk;
+  Stamp stamp;
+};
+
 // One chunk of the file; mirrors proto ChunkLayout with strong types.
 struct ChunkPlace {
   uint64_t index = 0;
@@ -23,6 +29,7 @@ struct ChunkPlace {
   uint64_t allocated_bytes = 0;  // of it, without holes, as the master counts it
   bool damaged = false;
   std::string detail;
+  std::vector<ChunkRecovery> recoveries;
 };
 
 // A file and its only chunk.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
@@ -26,7 +27,7 @@ constexpr int64_t kDisksMs = 120'000;  // for all that a machine may have in its
 
 MountSync::MountSync(ShutdownState* shutdown, MasterCalls* master, WrittenFileSet* written,
                      AccessTimeTracker* access_times, WriteBack* write_back, const DataCounters* counters,
-                     int64_t write_timeout_ms, SyncServersFn sync_servers)
+                     int64_t write_timeout_ms, SyncServersFn sync_servers, UnsyncedWrites* unsynced)
     : shutdown_(shutdown),
       master_(master),
       written_(written),
@@ -34,7 +35,8 @@ MountSync::MountSync(ShutdownState* shutdown, MasterCalls* master, WrittenFileSe
       write_back_(write_back),
       counters_(counters),
       write_timeout_ms_(write_timeout_ms),
-      sync_servers_(std::move(sync_servers)) {}
+      sync_servers_(std::move(sync_servers)),
+      unsynced_(unsynced) {}
 
 // The results are in the order of the files.
 void MountSync::FlushWritten(const std::vector<FilePtr>& files, std::vector<Status>* results) {
@@ -83,7 +85,7 @@ Status MountSync::SyncAll() {
   const bool gave_up = shutdown_->EndLimit();
   // What was closed a while ago is sealed, and perhaps in the memory of its replicas only.
   if (!gave_up && sync_servers_ && (counters_ == nullptr || counters_->mutations != 0)) {
-    if (const Status synced = sync_servers_(write_timeout_ms_); !synced.ok()) CAIRN_LOG(Warning, "{}", synced.ToString());
+    if (const Status synced = sync_servers_(write_timeout_ms_, nullptr); !synced.ok()) CAIRN_LOG(Warning, "{}", synced.ToString());
   }
 
   Status first;
@@ -114,13 +116,37 @@ Status MountSync::SyncAll() {
   return Status::Ok();
 }
 
-Status MountSync::SyncEverything() {
+// Synced disks say nothing of the writes that they had lost before.
+Status MountSync::SyncFilesInDoubt(const SyncedServers& servers, const SyncFileFn& sync_file) {
+  if (unsynced_ == nullptr || servers.floors.empty()) return Status::Ok();
+  const Epoch highest = std::ranges::max(servers.floors);
+  std::set<InodeId> inodes;
+  for (const FilePtr& file : written_->Files()) {
+    const HeldLease lease = Attached(*file);
+    if (lease.kind == LeaseKind::kWrite && Epoch(lease.number) < highest) inodes.insert(file->inode);
+  }
+  for (const InodeId inode : unsynced_->InDoubt(servers.floors)) inodes.insert(inode);
+  Status loss;
+  for (const InodeId inode : inodes) {
+    Status synced = sync_file(inode);
+    if (!synced.ok() && synced.code() != StatusCode::kIoError) return loss.ok() ? synced : loss;
+    if (loss.ok()) loss = synced;
+  }
+  return loss;
+}
+
+Status MountSync::SyncEverything(const SyncFileFn& sync_file) {
+  const uint64_t notes = unsynced_ == nullptr ? 0 : unsynced_->notes();
   write_back_->CommitEverything();
   const auto master = master_->BeginSync();  // its disk and those of the chunkservers are busy at the same time
-  const Status servers = sync_servers_ ? sync_servers_(kDisksMs) : Status::Ok();
+  SyncedServers synced;
+  const Status servers = sync_servers_ ? sync_servers_(kDisksMs, &synced) : Status::Ok();
   const Status told = master_->EndSync(master);
+  const Status first = servers.ok() ? told : servers;
+  Status status = first.ok() ? SyncFilesInDoubt(synced, sync_file) : first;
   CAIRN_RETURN_IF_ERROR(written_->TakeLosses());
-  return servers.ok() ? told : servers;
+  if (status.ok() && synced.all_up && unsynced_ != nullptr) unsynced_->ForgetThrough(notes);
+  return status;
 }
 
 }  // namespace cairn::client

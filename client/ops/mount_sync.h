@@ -20,25 +20,28 @@
 #include "client/files/shutdown_state.h"
 #include "client/files/write_back.h"
 #include "client/files/written_file_set.h"
+#include "client/write/unsynced_writes.h"
 
 namespace cairn::client {
 
 class MountSync {
  public:
   // Makes every chunkserver sync its disks.
-  using SyncServersFn = std::function<Status(int64_t timeout_ms)>;
+  using SyncServersFn = std::function<Status(int64_t timeout_ms, SyncedServers* synced)>;
+  using SyncFileFn = std::function<Status(InodeId)>;
 
-  // `counters` may be null, and `sync_servers` empty.
+  // `counters` and `unsynced` may be null, and `sync_servers` empty.
   MountSync(ShutdownState* shutdown, MasterCalls* master, WrittenFileSet* written,
             AccessTimeTracker* access_times, WriteBack* write_back, const DataCounters* counters,
-            int64_t write_timeout_ms, SyncServersFn sync_servers);
+            int64_t write_timeout_ms, SyncServersFn sync_servers, UnsyncedWrites* unsynced);
 
   // As in Client.
   Status SyncAll();
-  Status SyncEverything();
+  Status SyncEverything(const SyncFileFn& sync_file);
 
  private:
   void FlushWritten(const std::vector<FilePtr>& files, std::vector<Status>* results);
+  Status SyncFilesInDoubt(const SyncedServers& servers, const SyncFileFn& sync_file);
 
   ShutdownState* const shutdown_;
   MasterCalls* const master_;
@@ -48,6 +51,7 @@ class MountSync {
   const DataCounters* const counters_;
   const int64_t write_timeout_ms_;
   const SyncServersFn sync_servers_;
+  UnsyncedWrites* const unsynced_;
 };
 
 }  // namespace cairn::client

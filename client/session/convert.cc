@@ -135,6 +135,8 @@ ChunkPlace FromProto(const proto::ChunkLayout& layout) {
   place.allocated_bytes = layout.allocated_bytes();
   place.damaged = layout.damaged();
   place.detail = layout.detail();
+  for (const proto::ChunkRecovery& recovery : layout.recoveries())
+    place.recoveries.push_back({ChunkId(recovery.chunk()), FromProto(recovery.stamp())});
   return place;
 }
 

@@ -14,13 +14,6 @@ struct UnsyncedEntry {
   uint64_t cursor = 0;  // of a directory
 };
 
-Status SyncOneFile(Client& client, const Caller& caller, InodeId inode) {
-  CAIRN_ASSIGN_OR_RETURN(const Handle handle, client.Open(caller, inode, {.no_atime = true}));
-  Status synced = client.Fsync(handle, /*data_only=*/true);
-  (void)client.Close(handle);  // nothing was written through it
-  return synced;
-}
-
 Status ListUnsynced(Client& client, const Caller& caller, const UnsyncedEntry& directory,
                     std::vector<UnsyncedEntry>* pending) {
   CAIRN_ASSIGN_OR_RETURN(const auto page, client.ReadDirectory(caller, directory.inode, directory.cursor,
@@ -31,6 +24,13 @@ Status ListUnsynced(Client& client, const Caller& caller, const UnsyncedEntry& d
 }
 
 }  // namespace
+
+Status SyncOneFile(Client& client, const Caller& caller, InodeId inode) {
+  CAIRN_ASSIGN_OR_RETURN(const Handle handle, client.Open(caller, inode, {.no_atime = true}));
+  Status synced = client.Fsync(handle, /*data_only=*/true);
+  (void)client.Close(handle);  // nothing was written through it
+  return synced;
+}
 
 bool IsPathError(StatusCode code) {
   return code == StatusCode::kNotFound || code == StatusCode::kStaleHandle ||

@@ -9,6 +9,8 @@
 
 namespace cairn::client {
 
+Status SyncOneFile(Client& client, const Caller& caller, InodeId inode);
+
 // Follows no symbolic link at the end. A path that leads nowhere is no error.
 Status SyncTree(Client& client, const Caller& caller, const std::string& path);
 

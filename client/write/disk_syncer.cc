@@ -17,6 +17,9 @@ constexpr int64_t kFlushRetryNanos = 100 * kNanosPerMilli;
 
 bool IsBegun(const ChunkState& chunk) { return chunk.writer != nullptr && !chunk.writer->never_begun(); }
 
+// A later epoch may have begun on less.
+bool Covers(Stamp durable, Stamp wanted) { return durable >= wanted && durable.seq >= wanted.seq; }
+
 }  // namespace
 
 DiskSyncer::DiskSyncer(const FileDataOptions& options, Transport& transport, FileMonitor& monitor,
@@ -54,8 +57,9 @@ Status DiskSyncer::FlushDurable() {
   }
   if (!asked_for_all) sync.round = nullptr;
   CAIRN_RETURN_IF_ERROR(RunRounds(sync));
+  Status whole = events_.OnSynced();
   RecordDurable();
-  return Status::Ok();
+  return whole;
 }
 
 Status DiskSyncer::FlushWithEarlyRound(Sync& sync) {
@@ -113,7 +117,7 @@ bool DiskSyncer::Durable(const ChunkState& chunk, const Sync& sync) const {
   const auto found = round->durable.find(chunk.place.chunk);
   if (found == round->durable.end()) return false;
   // It may have been written and sealed again since they answered.
-  const auto has_it = [&chunk](const auto& carrier) { return carrier.second >= chunk.held(); };
+  const auto has_it = [&chunk](const auto& carrier) { return Covers(carrier.second, chunk.held()); };
   return std::count_if(found->second.begin(), found->second.end(), has_it) >=
          static_cast<std::ptrdiff_t>(chunk.place.config.write_quorum);
 }

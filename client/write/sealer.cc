@@ -159,6 +159,7 @@ void Sealer::NoteSealed(ChunkState& chunk, SealedChunk* seal) {
   seal->allocated_bytes = chunk.allocated;
   seal->allocated_change =
       static_cast<int64_t>(chunk.allocated) - static_cast<int64_t>(chunk.place.allocated_bytes);
+  events_.OnWriterEnds(chunk);
   layout_.RecordSeal(chunk.index, *seal);
 }
 

@@ -30,6 +30,9 @@ class WriteEvents {
   virtual void Settle(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock) = 0;
   // As Settle. True: the caller must wake the waiters once it has released the lock.
   virtual bool OnMutationAnswered(ChunkState& chunk, EndedFlushes* ended) CAIRN_REQUIRES(FileRole::kLock) = 0;
+  // As in LossDetector.
+  virtual void OnWriterEnds(const ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock) = 0;
+  virtual Status OnSynced() CAIRN_REQUIRES(FileRole::kLock) = 0;
   virtual void OnTick(EndedFlushes* ended) CAIRN_REQUIRES(FileRole::kLock) = 0;
 };
 

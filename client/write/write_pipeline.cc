@@ -27,6 +27,7 @@ WritePipeline::WritePipeline(const Ports& ports)
       buffer_(ports.monitor, ports.shape, chunks_, budget_, tails_, order_),
       places_(ports.shape, ports.lease, ports.layout, chunks_, tails_, ticker_, buffer_),
       failures_(ports.inode, ports.options, ports.monitor, chunks_, budget_, stalls_),
+      losses_(ports.inode, ports.unsynced, ports.lease, chunks_, failures_),
       announcer_(ports.inode, ports.master, ports.monitor, ports.shape, *this, ports.lease, ports.layout,
                  chunks_, commits_, ports.transport),
       membership_(ports.inode, ports.options, ports.counters, ports.servers, ports.master, ports.monitor,
@@ -61,7 +62,10 @@ void WritePipeline::OnAttached(uint64_t size) {
 }
 
 void WritePipeline::Reset() {
-  for (auto& [index, chunk] : chunks_) buffer_.Drop(chunk);
+  for (auto& [index, chunk] : chunks_) {
+    losses_.OnWriterEnds(chunk);
+    buffer_.Drop(chunk);
+  }
   chunks_.EraseFrom(0);
   commits_.Reset();
   announcer_.Reset();

@@ -32,6 +32,7 @@
 #include "client/write/flusher.h"
 #include "client/write/laggard_pacer.h"
 #include "client/write/lease_closer.h"
+#include "client/write/loss_detector.h"
 #include "client/write/membership.h"
 #include "client/write/mutation_sender.h"
 #include "client/write/place_tracker.h"
@@ -69,6 +70,7 @@ class WritePipeline final : public WriteEvents {
     SharedWindow* window;
     WrittenTails* written;
     RelaySender* relay;
+    UnsyncedWrites* unsynced;
     FileMonitor& monitor;
     FileShape& shape;
     ChangeListener& changes;
@@ -94,6 +96,7 @@ class WritePipeline final : public WriteEvents {
   ChunkTable& chunks() { return chunks_; }
   CommitTracker& commits() { return commits_; }
   WriteFailures& failures() { return failures_; }
+  LossDetector& losses() { return losses_; }
   Announcer& announcer() { return announcer_; }
   Membership& membership() { return membership_; }
   MutationSender& sender() { return sender_; }
@@ -108,6 +111,10 @@ class WritePipeline final : public WriteEvents {
   void OnOpened(ChunkState& chunk) override CAIRN_REQUIRES(FileRole::kLock);
   void Settle(ChunkState& chunk) override CAIRN_REQUIRES(FileRole::kLock);
   bool OnMutationAnswered(ChunkState& chunk, EndedFlushes* ended) override CAIRN_REQUIRES(FileRole::kLock);
+  void OnWriterEnds(const ChunkState& chunk) override CAIRN_REQUIRES(FileRole::kLock) {
+    losses_.OnWriterEnds(chunk);
+  }
+  Status OnSynced() override CAIRN_REQUIRES(FileRole::kLock) { return losses_.OnSynced(); }
   void OnTick(EndedFlushes* ended) override CAIRN_REQUIRES(FileRole::kLock);
   bool Advance(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   void TickChunk(ChunkState& chunk, int64_t now) CAIRN_REQUIRES(FileRole::kLock);
@@ -126,6 +133,7 @@ class WritePipeline final : public WriteEvents {
   WriteBuffer buffer_;
   PlaceTracker places_;
   WriteFailures failures_;
+  LossDetector losses_;
   Announcer announcer_;
   Membership membership_;
   TakeBack take_back_;

@@ -333,7 +333,12 @@ void Reconfiguration::ChooseBase(const Member& best) {
   // With a seal on record it was written and lost, which the record allowed: that becomes an empty chunk, not
   // no chunk.
   const bool recorded = input_.sealed != Stamp{} || input_.old.base != Stamp{};
-  if (base == Stamp{} && !recorded && input_.purpose != ReconfigurePurpose::kLiveWriter) {
+  // Likewise if W members may have forgotten it: the writer's sync finds a loss only in a chunk's record.
+  const auto forgetful = std::ranges::count_if(members_, [&](const Member& member) {
+    return member.in_old && member.fence == Ask::kAnswered && !Votes(member, base);
+  });
+  const bool perhaps_lost = input_.within_file && forgetful >= input_.old.write_quorum;
+  if (base == Stamp{} && !recorded && !perhaps_lost && input_.purpose != ReconfigurePurpose::kLiveWriter) {
     phase_ = Phase::kNeverWritten;
     return;
   }

@@ -100,6 +100,7 @@ proto::ChunkLayout LayoutOf(ChunkId chunk, const proto::ChunkRecord& record) {
     layout.set_length(in_file);
     layout.set_allocated_bytes((record.length() / kBlockBytes + 2) * kBlockBytes);
   }
+  *layout.mutable_recoveries() = record.recoveries();
   layout.set_damaged(record.state() == proto::CHUNK_DAMAGED);
   if (layout.damaged()) layout.set_detail(EscapeInvalidUtf8(record.detail()));
   return layout;

@@ -91,7 +91,7 @@ class ClientTest : public ::testing::Test {
   Replicas replicas;
   FakeMaster master;
   ServerDirectory servers;
-  std::function<Status(int64_t timeout_ms)> sync_servers;  // before Connect
+  std::function<Status(int64_t timeout_ms, SyncedServers* synced)> sync_servers;  // before Connect
   const Caller root{};
 };
 

@@ -9,7 +9,7 @@ namespace {
 class SyncEverythingTest : public ClientTest {
  protected:
   SyncEverythingTest() {
-    sync_servers = [this](int64_t) {
+    sync_servers = [this](int64_t, SyncedServers*) {
       ++syncs_;
       return outcome_;
     };

@@ -209,6 +209,12 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
   Figure(std::string(made == "new" ? "nothing" : "what was not synced") + " is lost; healthy after " + std::to_string(NowMillis() - start) + " ms");
   EXPECT_EQ(machines_->Cairn({"events", "--json"}).out.find("chunk.rolled-back") != std::string::npos, made != "new" || after != "one two");
   EXPECT_TRUE(WaitUntil([&] { return ReadFile(reader_ + "/log") == after; }, 20'000)) << "a mount goes on showing what is gone";
+  for (const auto& [name, kept] : {std::pair{"/log", after == "one two"}, {"/new", made == "new"}}) {
+    const int file = open((writer_ + name).c_str(), O_WRONLY | O_CLOEXEC);
+    EXPECT_EQ(fsync(file) == 0 ? 0 : errno, kept ? 0 : EIO) << name;
+    EXPECT_EQ(fsync(file), 0) << name;
+    EXPECT_EQ(close(file), 0) << name;
+  }
   EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
 }
 

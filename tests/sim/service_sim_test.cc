@@ -100,6 +100,12 @@ TEST_F(ServiceSimulator, ALateWriteNeedsALeaseThatTheMasterKnows) {
   EXPECT_GT(sums.marks["a late write was refused"], 0u);
 }
 
+TEST_F(ServiceSimulator, ASyncFailsExactlyIfAPowerCutTookItsWrites) {
+  Sums sums = Run(Focus::kLateSync, 100);
+  EXPECT_GT(sums.marks["a write survived until its sync"], 10u);
+  EXPECT_GT(sums.marks["a write was lost before its sync"], 10u);
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

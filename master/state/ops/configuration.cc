@@ -92,6 +92,16 @@ void GrowFile(Context& c, InodeId inode, const proto::ChunkRecord& record, uint6
   c.effects().inodes.push_back(inode);
 }
 
+// Only a writer knows how far it had got, so its sync makes the comparison (client/write/unsynced_writes.h).
+void RecordRecovery(ChunkId chunk, Stamp stamp, proto::ChunkRecord* record) {
+  constexpr int kMaxRecoveries = 4;
+  auto& recoveries = *record->mutable_recoveries();
+  if (recoveries.size() >= kMaxRecoveries) recoveries.erase(recoveries.begin());
+  proto::ChunkRecovery* recovery = recoveries.Add();
+  recovery->set_chunk(chunk.value());
+  *recovery->mutable_stamp() = ToProto(stamp);
+}
+
 void ActivateNeverBegun(Context& c, ChunkId chunk, const proto::ChunkRecord& before) {
   if (before.sealed().epoch() == 0) {
     DropChunk(c, chunk, before);
@@ -186,6 +196,8 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   ClearPending(&record);
   CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, PolicyOfChunk(c.txn(), before));
   record.set_replicas(std::max(policy.replicas(), op.write_quorum()));
+  if (op.base().seq() < before.sealed().seq() || (op.sealed() && before.writer_lease() != 0))
+    RecordRecovery(chunk, {Epoch(op.epoch()), op.base().seq()}, &record);
   if (op.sealed()) {
     SealRecovered(c, chunk, before, op, &record);
   } else {

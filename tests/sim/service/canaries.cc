@@ -43,6 +43,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("erase_after_durable_delete", ServiceRule::kEraseAfterDurableDelete, Focus::kMasterPower, 300),
       Canary("forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 300),
       {"forgotten_is_closed", 100, {.server_rules = {chunkserver::ServerRule::kForgottenIsClosed}, .focus = Focus::kLateWriter, .mix = 0}},
+      Canary("roll_back_is_told", ServiceRule::kRollBackIsTold, Focus::kLateSync, 100),
       Canary("activation_durable", ServiceRule::kActivationDurable, Focus::kMasterPower, 300),
       Canary("fork_is_durable", ServiceRule::kForkIsDurable, Focus::kSnapshots, 1000),
       Canary("forks_are_adopted", ServiceRule::kForksAreAdopted, Focus::kRotatedRestore, 300),

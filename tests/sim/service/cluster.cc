@@ -64,6 +64,7 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kVolumes:
       return mix & (kFailover | kQuotas | kDrains);
     case Focus::kLateWriter:
+    case Focus::kLateSync:
       return mix & kQuotas;
     case Focus::kFrozenRelay:
       return mix & kFailover;

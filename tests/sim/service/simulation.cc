@@ -10,6 +10,7 @@
 #include "tests/sim/service/disaster.h"
 #include "tests/sim/service/faults.h"
 #include "tests/sim/service/grant_watch.h"
+#include "tests/sim/service/late_sync_drill.h"
 #include "tests/sim/service/late_writer_drill.h"
 #include "tests/sim/service/master_drills.h"
 #include "tests/sim/service/master_watch.h"
@@ -108,6 +109,7 @@ class Simulation {
     const Focus focus = options_.focus;
     InUse().site().errors_allowed = focus != Focus::kCalm && focus != Focus::kFrozenRelay && focus != Focus::kMasterDrills;
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
+    if (focus == Focus::kLateSync) return RunLateSyncDrill(cluster_, InUse().site());
     if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);
