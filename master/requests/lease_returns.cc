@@ -82,6 +82,24 @@ void LeaseReturns::NoteOpen(SessionId session, InodeId inode, bool still_open) {
   deps_.pipeline.Apply(command);
 }
 
+void LeaseReturns::OnRepeatedWriteBack(SessionId session, const proto::WriteBackOp& op,
+                                       const proto::Reply& stored) {
+  const auto& failures = stored.write_back().failures();
+  if (stored.status().code() != 0 && failures.empty()) return;
+  for (const proto::InodeCommit& commit : op.commits()) {
+    const InodeId inode(commit.inode());
+    const Epoch number(commit.lease());
+    const HeldLease* held = deps_.leases.Find(inode, session);
+    if (held == nullptr || held->mode != LeaseMode::kWrite || held->number != number) continue;
+    if (commit.keep() == proto::LEASE_WRITE ||
+        std::ranges::count(failures, commit.inode(), &proto::CommitFailure::inode) > 0)
+      continue;
+    const LeaseMode keep = commit.keep() == proto::LEASE_READ ? LeaseMode::kRead : LeaseMode::kNone;
+    if (keep == LeaseMode::kNone) NoteOpen(session, inode, commit.still_open());
+    TakeBackWriteLease(inode, session, number, keep, nullptr);
+  }
+}
+
 void LeaseReturns::TakeBackWriteLease(InodeId inode, SessionId session, Epoch number, LeaseMode keep,
                                       const proto::InodeCommit* commit) {
   if (commit != nullptr) {

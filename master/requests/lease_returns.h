@@ -40,6 +40,9 @@ class LeaseReturns {
   // what the holder goes on with.
   void TakeBackWriteLease(InodeId inode, SessionId session, Epoch number, LeaseMode keep,
                           const proto::InodeCommit* commit);
+  // A client that missed the answer to its write-back claims the leases from a restarted master, and holds
+  // them again when it repeats the request. This ends them once more.
+  void OnRepeatedWriteBack(SessionId session, const proto::WriteBackOp& op, const proto::Reply& stored);
   // Remembers, or forgets, that a session without a lease has the inode open.
   void NoteOpen(SessionId session, InodeId inode, bool still_open);
 

@@ -114,6 +114,7 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
     deps_.pipeline.NoteAbsent(Family::kResults, keys::StoredResult(session.id, request.number()));
   } else if (stores_result) {
     if (auto stored = StoredReply(deps_.meta, session.id, request.number())) {
+      deps_.lease_returns.OnRepeatedWriteBack(session.id, request.write_back(), *stored);
       KeepPresentLeases(deps_.leases, session.id, &*stored);
       FilterReply(deps_.session_access.Of(session), &*stored);
       stored->set_number(request.number());

@@ -160,6 +160,30 @@ TEST_F(CoreRestartsTest, AfterARestartALoweredWriteLeaseIsAskedForItsSealBeforeI
   EXPECT_EQ(again.layout().chunks(0).base().seq(), 2u);
 }
 
+TEST_F(CoreRestartsTest, ARepeatedWriteBackEndsTheLeaseThatItsSenderClaimedMeanwhile) {
+  const proto::Reply created = a_->Create(kRoot, "f");
+  proto::LeaseClaim claim;
+  claim.set_inode(created.entry().attr().inode());
+  claim.set_mode(proto::LEASE_WRITE);
+  claim.set_number(created.leases(0).number());
+  b_->Goodbye();
+  h_.Write(created.entry().layout(0), 2, 200);
+  proto::Request lower;
+  *lower.mutable_write_back()->add_commits() =
+      h_.SealCommit(claim.inode(), claim.number(), created.entry().layout(0), 2, 200, proto::LEASE_READ);
+  const uint64_t unanswered = a_->next_number;
+  ASSERT_EQ(CodeOf(a_->Call(lower)), StatusCode::kOk);
+  h_.RestartMaster();
+  for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
+  auto a = h_.NewClient();
+  a->next_number = unanswered;
+  a->Hello(a_->session, {claim});
+  ASSERT_EQ(CodeOf(a->Call(lower)), StatusCode::kOk);
+  const proto::Reply again = a->Wait(a->SendLease(claim.inode(), proto::LEASE_WRITE, 0, 1));
+  ASSERT_EQ(CodeOf(again), StatusCode::kOk) << again.status().message();
+  EXPECT_GT(again.leases(0).number(), claim.number()) << "a client ignores a lease that it has lowered";
+}
+
 TEST_F(CoreRestartsTest, AfterARestartTheMissingWriterIsRecoveredAtTheEndOfGrace) {
   const proto::Reply created = a_->Create(kRoot, "f");
   const uint64_t inode = created.entry().attr().inode();
