@@ -359,6 +359,12 @@ Progress ReconfigureOp::Step() {
       const Status failure = procedure_->failure();
       deps_.ids.Pass(procedure_->highest_promise());
       if (attempts_ >= kMaxAttempts || failure.code() == StatusCode::kLeaseLost) return Finish(failure);
+      // The servers outside were to go on, but the base is elsewhere, and no copy takes them back to an older epoch.
+      const replication::ReconfigureInput& input = procedure_->input();
+      const std::vector<ServerId> holders = procedure_->Holders();
+      if (failure.code() == StatusCode::kUnavailable && request_.members.empty() && !input.outside.empty() && !holders.empty() &&
+          std::ranges::find_first_of(holders, input.members) == holders.end())
+        request_.members = deps_.chooser.MembersAround(*record, holders);
       procedure_.reset();
       deps_.scheduler.WakeAt(deps_.time.now() + kBusyNanos, id);
       return Progress::kWaiting;

@@ -222,6 +222,23 @@ TEST_F(RestoredTest, ServersThatComeWhileMembersAreWaitedForTakeTheirPlaces) {
   ExpectTheNewestCopy();
 }
 
+TEST_F(RestoredTest, CopiesOfAnInterruptedMoveDoNotBlockTheMembersOnRecord) {
+  for (uint32_t i = 1; i <= 3; ++i) h_.replicas(i).all()[chunk_] = old_copy_;
+  h_.replicas(4).all()[chunk_] = leftover_;
+  h_.replicas(5).all().erase(chunk_);
+  for (uint32_t i = 1; i <= 5; ++i) h_.StartServer(i);
+  std::optional<Status> outcome;
+  h_.core().parts().reconfigurations.Start({.chunk = chunk_}, [&](const Status& status) { outcome = status; });
+  h_.Advance(60'000);
+  ASSERT_TRUE(outcome);
+  EXPECT_TRUE(outcome->ok()) << outcome->ToString();
+  const auto record = ChunkRecordOf(h_.core().txn(), chunk_);
+  ASSERT_TRUE(record);
+  EXPECT_EQ(record->state(), proto::CHUNK_SEALED);
+  EXPECT_EQ(record->pending_epoch(), 0u);
+  EXPECT_EQ(record->sealed().seq(), 3u);
+}
+
 TEST_F(RestoredTest, WhatComesTooLateIsKeptForAWhile) {
   for (uint32_t i = 1; i <= 2; ++i) h_.replicas(i).all()[chunk_] = leftover_;
   for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
