@@ -10,6 +10,7 @@ void UnsyncedWrites::Note(InodeId inode, const ChunkPlace& place, Stamp reached)
   File* file = files_.Touch(inode);
   if (file == nullptr) file = &files_.Put(inode);
   file->last_note = ++notes_;
+  file->highest_index = std::max(file->highest_index, place.index);
   file->write_quorum = std::min(file->write_quorum, place.config.write_quorum);
   for (const ChunkRecovery& recovery : place.recoveries) {
     if (GaveUp(inode, recovery)) return;  // a later stamp would hide the loss
@@ -27,6 +28,12 @@ bool UnsyncedWrites::TakeLoss(InodeId inode, const ChunkPlace& place) {
     lost = true;
   }
   return lost;
+}
+
+bool UnsyncedWrites::Reaches(InodeId inode, uint64_t index) const {
+  const MutexLock lock(mu_);
+  const File* file = files_.Peek(inode);
+  return file != nullptr && file->highest_index >= index;
 }
 
 void UnsyncedWrites::Forget(InodeId inode, ChunkId chunk) {

@@ -32,6 +32,8 @@ class UnsyncedWrites {
   void Note(InodeId inode, const ChunkPlace& place, Stamp reached);
   // Whether a recovery has given up a noted write. True only once.
   bool TakeLoss(InodeId inode, const ChunkPlace& place);
+  // Whether a chunk at this index or a higher one was noted.
+  bool Reaches(InodeId inode, uint64_t index) const;
   void Forget(InodeId inode, ChunkId chunk);
   void Forget(InodeId inode);
 
@@ -46,6 +48,7 @@ class UnsyncedWrites {
     std::map<ChunkId, Stamp> reached;
     uint32_t write_quorum = UINT32_MAX;  // the lowest
     uint64_t last_note = 0;
+    uint64_t highest_index = 0;
   };
 
   bool GaveUp(InodeId inode, const ChunkRecovery& recovery) const CAIRN_REQUIRES(mu_);

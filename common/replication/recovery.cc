@@ -337,7 +337,7 @@ void Reconfiguration::ChooseBase(const Member& best) {
   const auto forgetful = std::ranges::count_if(members_, [&](const Member& member) {
     return member.in_old && member.fence == Ask::kAnswered && !Votes(member, base);
   });
-  const bool perhaps_lost = input_.within_file && forgetful >= input_.old.write_quorum;
+  const bool perhaps_lost = forgetful >= input_.old.write_quorum;
   if (base == Stamp{} && !recorded && !perhaps_lost && input_.purpose != ReconfigurePurpose::kLiveWriter) {
     phase_ = Phase::kNeverWritten;
     return;

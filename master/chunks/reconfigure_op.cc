@@ -218,8 +218,6 @@ bool ReconfigureOp::Begin() {
   input.old = ConfigurationOf(*record);
   input.sealed = FromProto(record->sealed());
   input.open = record->state() == proto::CHUNK_OPEN || record->writer_lease() != 0;
-  if (const auto file = input.open ? InodeRecordOf(deps_.meta, InodeId(record->inode())) : std::nullopt)
-    input.within_file = file->size() > record->index() * file->chunk_bytes();
   input.durable = FromProto(record->durable());
   input.epoch = deps_.ids.NextEpoch();
   input.write_quorum = request_.write_quorum != 0 ? request_.write_quorum : deps_.chooser.NextWriteQuorum(*record);

@@ -19,6 +19,10 @@ class LateSyncDrill {
     if (Perhaps("recalled")) Read();
     if (Perhaps("idle")) cluster_.RunFor(world_.Between(500, 3'000));
     CutPower(Perhaps("long") ? 15'000 : 500);
+    if (Perhaps("frozen")) {
+      world_.Pause(cluster_.clients.back()->node(), 25'000);
+      Read();
+    }
     if (Perhaps("continued")) LetOtherWrite();
     if (Perhaps("late")) cluster_.RunFor(20'000);
     Judge(Sync());
