@@ -89,8 +89,6 @@ struct ReconfigureInput {
   std::map<ServerId, uint64_t> dropped;
   // Disks are full: take the lowest base that has everything acknowledged, so that members go back instead of storing more.
   bool lowest_base = false;
-  // The file's recorded size reaches into the chunk.
-  bool within_file = false;
   // An operator's explicit, audited command: take the best of what answers, whatever the record says.
   bool accept_loss = false;
   Rules rules;
