@@ -57,9 +57,9 @@ Status DiskSyncer::FlushDurable() {
   }
   if (!asked_for_all) sync.round = nullptr;
   CAIRN_RETURN_IF_ERROR(RunRounds(sync));
-  Status whole = events_.OnSynced();
+  CAIRN_RETURN_IF_ERROR(events_.OnSynced());
   RecordDurable();
-  return whole;
+  return Status::Ok();
 }
 
 Status DiskSyncer::FlushWithEarlyRound(Sync& sync) {
