@@ -18,6 +18,22 @@
 #include "master/state/snapshots/snapshots.h"
 
 namespace cairn::master {
+namespace {
+
+bool BringsNewCopies(const proto::ChangeFormCmd& change) {
+  return change.kind() == proto::ChangeFormCmd::COOL || change.kind() == proto::ChangeFormCmd::WARM ||
+         change.kind() == proto::ChangeFormCmd::PLACE;
+}
+
+// Its file is deleted, but its own record does not say so yet.
+bool AwaitsItsSlice(const MetaReader& meta, ChunkId chunk) {
+  const auto record = ChunkRecordOf(meta, chunk);
+  const auto file =
+      record && !record->shared() ? InodeRecordOf(meta, InodeId(record->inode())) : std::nullopt;
+  return file && file->cut().deleted();
+}
+
+}  // namespace
 
 bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& record,
                           const replication::Reconfiguration& procedure) {
@@ -29,6 +45,9 @@ bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& reco
 }
 
 Status LogFormChange(CommitPipeline& pipeline, const proto::ChangeFormCmd& change) {
+  // The delete rests on the tombstones of the present copies, and new ones would have none.
+  if (BringsNewCopies(change) && AwaitsItsSlice(pipeline.reader(), ChunkId(change.chunk())))
+    return {StatusCode::kConflict, "chunk " + ToString(ChunkId(change.chunk())) + " is being deleted"};
   proto::LogCommand command;
   *command.mutable_change_form() = change;
   return FromProto(pipeline.Apply(command).reply.status());

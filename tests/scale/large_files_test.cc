@@ -1,5 +1,6 @@
 // Files with more chunks than one round may touch. Here a slice has four.
 #include "master/admin/impact.h"
+#include "master/chunks/altered_chunks.h"
 #include "master/service/abandonable_reader.h"
 #include "master/state/chunks/cuts.h"
 #include "master/state/fsck.h"
@@ -118,6 +119,23 @@ TEST_F(LargeFileTest, ADeleteIsCommittedAfterEveryChunksQuorumAndSurvivesAFailov
   ASSERT_GT(Slots(), kChunks / 2);
   FailOver();
   EXPECT_EQ(CodeOf(b_->GetAttr(file_)), StatusCode::kStaleHandle);
+  ExpectChunksLeft(0);
+}
+
+TEST_F(LargeFileTest, NoCopyWithoutATombstoneJoinsADeletedFile) {
+  const ChunkId last = ChunksOfInode(meta(), InodeId(file_), kChunks - 1, 1).at(0).chunk;
+  const uint64_t asked = a_->Enqueue(Removal());
+  RunUntil([&] { return a_->HasReply(asked); });
+  const proto::ChunkRecord record = ChunkRecordOf(meta(), last).value_or(proto::ChunkRecord());
+  ASSERT_EQ(record.state(), proto::CHUNK_SEALED);
+  for (const auto kind :
+       {proto::ChangeFormCmd::COOL, proto::ChangeFormCmd::WARM, proto::ChangeFormCmd::PLACE}) {
+    proto::ChangeFormCmd change;
+    change.set_kind(kind);
+    change.set_chunk(last.value());
+    EXPECT_EQ(LogFormChange(h_.core().parts().pipeline, change).message(),
+              "chunk " + ToString(last) + " is being deleted");
+  }
   ExpectChunksLeft(0);
 }
 
