@@ -127,6 +127,7 @@ class ClusterWriter final : public Writer {
     }
     return SetSize(0);
   }
+  Status SyncInCluster() override { return client_->Fsync(handle_, /*data_only=*/true).WithContext("sync " + path_); }
   Status Close() override {
     if (locked_ == Locked::kYes) return client_->Flush(handle_).WithContext("close " + path_);  // the lock goes with the handle
     const Status status = client_->Close(handle_).WithContext("close " + path_);

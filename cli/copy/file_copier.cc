@@ -43,7 +43,11 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
   }
   Reader& reader = stream != nullptr ? *stream : *opened;
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes attr, reader.Stat());
-  const Source source{task.source, reader, attr, options_.resume && IsRegularFile(attr)};
+  const Source source{.path = task.source,
+                      .reader = reader,
+                      .attr = attr,
+                      .resumable = options_.resume && IsRegularFile(attr),
+                      .replaces_data = destination.present.attr.size != 0};
   CAIRN_ASSIGN_OR_RETURN(const bool equal, AlreadyEqual(source, task.destination, destination.present));
   if (equal) {
     if (options_.dry_run) return CopyOutcome::kSkipped;
@@ -58,7 +62,8 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
 Status FileCopier::Replace(const CopyTask& task) {
   CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenSource(task));
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes attr, reader->Stat());
-  return WriteNew({task.source, *reader, attr}, task.destination);
+  return WriteNew({.path = task.source, .reader = *reader, .attr = attr, .replaces_data = true},
+                  task.destination);
 }
 
 Status FileCopier::Pour(const std::string& source, Reader& reader, Writer& writer) {
@@ -243,6 +248,7 @@ Status FileCopier::OverwriteFrom(StagedFile& staged, const std::string& path, Me
 Status FileCopier::Overwrite(Reader& reader, Writer& writer, Meters meters) {
   CAIRN_RETURN_IF_ERROR(writer.Clear());
   CAIRN_RETURN_IF_ERROR(CopySparse(reader, writer, 0, meters).status());
+  CAIRN_RETURN_IF_ERROR(writer.SyncInCluster());
   return writer.Close();
 }
 
@@ -260,6 +266,7 @@ Status FileCopier::FillBeside(const Source& source, StagedFile& staged) {
 
 Status FileCopier::Fill(const Source& source, StagedFile& staged, uint64_t start, Meters meters) {
   CAIRN_RETURN_IF_ERROR(CopySparse(source.reader, staged.writer(), start, meters).status());
+  if (source.replaces_data) CAIRN_RETURN_IF_ERROR(staged.writer().SyncInCluster());
   CAIRN_RETURN_IF_ERROR(staged.writer().Close());
   return CheckSource(source, &staged);
 }

@@ -43,6 +43,7 @@ class FileCopier {
     Reader& reader;
     client::Attributes attr;  // when it was opened
     bool resumable = false;
+    bool replaces_data = false;
   };
 
   Result<std::unique_ptr<Reader>> OpenSource(const CopyTask& task);

@@ -62,6 +62,8 @@ class Writer {
   virtual Status SetSize(uint64_t size) = 0;
   // As O_TRUNC, which also takes privileges from a program.
   virtual Status Clear() { return SetSize(0); }
+  // Before Close, if other data is given up for this. Chunkservers may lose power while this process goes on.
+  virtual Status SyncInCluster() { return Status::Ok(); }
   // Everything written arrived (for a cluster: on its write quorum). Must be called; destruction without it
   // abandons.
   virtual Status Close() = 0;
