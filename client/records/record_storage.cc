@@ -10,9 +10,10 @@ Status CheckIsRecordFile(RecordStorage& storage) {
   CAIRN_ASSIGN_OR_RETURN(const std::string first, storage.Read(0, kEndMarkBytes));
   if (first.empty() || first.starts_with(kRecordMagic) || first == RecordSeal(0)) return Status::Ok();
   if (first == std::string(kEndMarkBytes, '\0'))
-    return {StatusCode::kInvalidArgument,
-            "not a record file, or a trimmed one that is damaged or was copied without `-a`; `cairn record "
-            "read --from OFFSET` reads what it has"};
+    return {
+        StatusCode::kInvalidArgument,
+        "not a record file, or a trimmed one that is damaged or was copied without `-a`, or one whose first "
+        "records were lost unsynced; `cairn record read --from OFFSET` reads what it has"};
   return {StatusCode::kInvalidArgument,
           "not a record file, or its first bytes are damaged; records need a new or empty file"};
 }
