@@ -204,11 +204,15 @@ ClientStats ClientImpl::Stats() {
   return stats;
 }
 
-Status ClientImpl::SyncEverything() {
-  return mount_sync_.SyncEverything([this](InodeId inode) {
-    const Status synced = SyncOneFile(*this, Caller{}, inode);
+static MountSync::SyncFileFn FileSyncerOf(Client& client) {
+  return [&client](InodeId inode) {
+    const Status synced = SyncOneFile(client, Caller{}, inode);
     return IsPathError(synced.code()) ? Status::Ok() : synced;
-  });
+  };
 }
+
+Status ClientImpl::SyncAll() { return mount_sync_.SyncAll(FileSyncerOf(*this)); }
+
+Status ClientImpl::SyncEverything() { return mount_sync_.SyncEverything(FileSyncerOf(*this)); }
 
 }  // namespace cairn::client

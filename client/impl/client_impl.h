@@ -230,7 +230,7 @@ class ClientImpl final : public Client {
   Status Fsync(Handle handle, bool data_only) override { return syncs_.Fsync(handle, data_only); }
   Status FsyncInode(InodeId inode) override { return syncs_.FsyncInode(inode); }
   Status Close(Handle handle) override { return opens_.Close(handle); }
-  Status SyncAll() override { return mount_sync_.SyncAll(); }
+  Status SyncAll() override;
   Status SyncEverything() override;
 
   uint64_t BeginLock(const LockRequest& request, LockDone done) override {

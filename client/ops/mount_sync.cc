@@ -70,7 +70,23 @@ void MountSync::FlushWritten(const std::vector<FilePtr>& files, std::vector<Stat
   for (std::thread& thread : threads) thread.join();
 }
 
-Status MountSync::SyncAll() {
+// What was closed a while ago is sealed, and perhaps in the memory of its replicas only. Fails only if it is lost.
+Status MountSync::SyncClosedFiles(const SyncFileFn& sync_file) {
+  if (!sync_servers_ || (counters_ != nullptr && counters_->mutations == 0)) return Status::Ok();
+  SyncedServers servers;
+  Status status = sync_servers_(write_timeout_ms_, &servers);
+  if (status.ok()) {
+    shutdown_->LimitWaits(write_timeout_ms_);
+    const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+    status = SyncFilesInDoubt(servers, sync_file);
+    shutdown_->EndLimit();
+    if (status.code() == StatusCode::kIoError) return status;
+  }
+  if (!status.ok()) CAIRN_LOG(Warning, "{}", status.ToString());
+  return Status::Ok();
+}
+
+Status MountSync::SyncAll(const SyncFileFn& sync_file) {
   shutdown_->LimitWaits(write_timeout_ms_ + kReasonMs);
   const std::vector<FilePtr> files = written_->Files();
   std::vector<Status> flushed;
@@ -83,10 +99,7 @@ Status MountSync::SyncAll() {
     told = master_->Sync();
   }
   const bool gave_up = shutdown_->EndLimit();
-  // What was closed a while ago is sealed, and perhaps in the memory of its replicas only.
-  if (!gave_up && sync_servers_ && (counters_ == nullptr || counters_->mutations != 0)) {
-    if (const Status synced = sync_servers_(write_timeout_ms_, nullptr); !synced.ok()) CAIRN_LOG(Warning, "{}", synced.ToString());
-  }
+  Status closed = gave_up ? Status::Ok() : SyncClosedFiles(sync_file);
 
   Status first;
   size_t lost_files = 0;
@@ -108,6 +121,7 @@ Status MountSync::SyncAll() {
                                              : "") +
                                     ": " + first.message());
   }
+  if (!closed.ok()) return closed;
   if (!told.ok()) {
     return told.WithContext(
         "all data is written back, but the master was not told of the last sizes and times; "
@@ -131,6 +145,7 @@ Status MountSync::SyncFilesInDoubt(const SyncedServers& servers, const SyncFileF
     Status synced = sync_file(inode);
     if (!synced.ok() && synced.code() != StatusCode::kIoError) return loss.ok() ? synced : loss;
     if (loss.ok()) loss = synced;
+    shutdown_->NoteProgress();
   }
   return loss;
 }

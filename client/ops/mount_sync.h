@@ -36,11 +36,12 @@ class MountSync {
             int64_t write_timeout_ms, SyncServersFn sync_servers, UnsyncedWrites* unsynced);
 
   // As in Client.
-  Status SyncAll();
+  Status SyncAll(const SyncFileFn& sync_file);
   Status SyncEverything(const SyncFileFn& sync_file);
 
  private:
   void FlushWritten(const std::vector<FilePtr>& files, std::vector<Status>* results);
+  Status SyncClosedFiles(const SyncFileFn& sync_file);
   Status SyncFilesInDoubt(const SyncedServers& servers, const SyncFileFn& sync_file);
 
   ShutdownState* const shutdown_;

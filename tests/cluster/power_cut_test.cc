@@ -6,6 +6,8 @@
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+#include <filesystem>
+#include <future>
 #include <random>
 #include <sstream>
 #include <thread>
@@ -216,6 +218,31 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
     EXPECT_EQ(close(file), 0) << name;
   }
   EXPECT_EQ(machines_->Cairn({"fsck"}).exit_code, 0);
+}
+
+TEST_F(PowerCut, IsReportedByTheCopyAndTheUnmountThatItTookDataFrom) {
+  ASSERT_EQ(WriteFile(reader_ + "/kept", "old", /*sync=*/true), 0);
+  const std::string pipe = machines_->directory() + "/pipe";
+  ASSERT_EQ(mkfifo(pipe.c_str(), 0600), 0);
+  auto copy = std::async(std::launch::async, [&] { return machines_->Cairn({"cp", pipe, "cairn:/kept"}); });
+  const int input = open(pipe.c_str(), O_WRONLY | O_CLOEXEC);
+  const std::string content(5 << 20, 'n');
+  EXPECT_EQ(WriteWhole(input, content), 0);
+  EXPECT_EQ(WriteFile(writer_ + "/closed", "new"), 0);
+  // A reader makes the writers seal their chunks, and forget the data.
+  for (const auto& file : std::filesystem::directory_iterator(reader_)) EXPECT_NE(ReadFile(file.path()), "");
+
+  machines_->CutPower(machines_->chunkservers());
+  EXPECT_EQ(machines_->StartServers(machines_->chunkservers()), "");
+  const std::string fresh = machines_->Mount("m3");
+  const bool closed_is_whole = ReadFile(fresh + "/closed") == "new";
+  EXPECT_EQ(machines_->WaitHealthy(30'000), "");
+  close(input);
+  const RunResult copied = copy.get();
+  EXPECT_TRUE(ReadFile(fresh + "/kept") == (copied.exit_code == 0 ? content : "old")) << copied.Both();
+  const RunResult unmounted = machines_->RunAt("m1", {ProgramPath("cairn"), "umount", writer_});
+  EXPECT_EQ(unmounted.Both().find("lost unsynced writes") == std::string::npos, closed_is_whole) << unmounted.Both();
+  EXPECT_EQ(unmounted.exit_code, 0);
 }
 
 // Nothing here calls fsync, and the writer does not survive to repeat anything.
