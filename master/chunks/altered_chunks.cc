@@ -13,6 +13,7 @@
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/keys.h"
+#include "master/state/queries.h"
 #include "master/state/snapshots/alterations.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/snapshots.h"
