@@ -28,6 +28,7 @@ class Applications final : public Workload {
   void List(const App& app) const;
   // Removes the files and snapshots.
   Status Clear(const App& app);
+  Status RemoveLateSnapshots(const App& app) const { return snapshots_.RemoveUnanswered(app); }
 
  private:
   void Add(Workload* workload, size_t weight);

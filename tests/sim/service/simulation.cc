@@ -168,7 +168,16 @@ class Simulation {
 
   void Clear() {
     for (Applications& site : sites_) cluster_.Do("promise 5: everything can be deleted", [&](const App& app) { return site.Clear(app); });
-    const bool gone = cluster_.Await("deleted files give their space back", kPatrolMs, [this] { return wholeness_.WhoHasBytes(); });
+    const int64_t late_ms = world_.now() + kPatrolMs / 2;
+    const bool gone = cluster_.Await("deleted files give their space back", kPatrolMs, [&] {
+      std::string who = wholeness_.WhoHasBytes();
+      if (ClientNode& remover = *cluster_.clients.back(); !who.empty() && remover.idle() && world_.now() > late_ms) {
+        remover.Start([this](const App& app) {
+          for (const Applications& site : sites_) (void)site.RemoveLateSnapshots(app);  // or in the next round
+        });
+      }
+      return who;
+    });
     if (gone) wholeness_.CheckMetadata();
   }
 

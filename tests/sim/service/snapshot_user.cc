@@ -70,7 +70,9 @@ Status SnapshotUser::Take(const App& app) {
   const Tick began = site_.timeline.Now();
   const std::string name = fmt::format("{}-snapshot-{:06}", site_.name, began);
   site_.world.Trace(app.name() + " takes " + name);
+  unanswered_.insert(name);
   CAIRN_RETURN_IF_ERROR(TakeSnapshot(app, name, fmt::format("{:016}", began)));
+  unanswered_.erase(name);
   site_.world.Mark("a snapshot was taken");
   taken_.push_back({{name, nullptr, began, site_.timeline.Now(), /*binds=*/false}});
   return Status::Ok();
@@ -94,6 +96,11 @@ Status SnapshotUser::Check(const App& app, Taken& snapshot, const std::string& f
   names_.Observe(file, inode, snapshot.instant);
   if (inode) files_.Observe(inode, *view, snapshot.instant);
   if (inode) site_.world.Mark("a file of a snapshot was read");
+  return Status::Ok();
+}
+
+Status SnapshotUser::RemoveUnanswered(const App& app) const {
+  for (const std::string& name : unanswered_) CAIRN_RETURN_IF_ERROR(RemoveSnapshots(app, name));
   return Status::Ok();
 }
 

@@ -6,6 +6,7 @@
 
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 
 #include "tests/sim/service/file_user.h"
@@ -21,6 +22,8 @@ class SnapshotUser final : public Workload {
 
   void Step(const App& app) override;
   Status Verify(const App& app) override;
+  // The master goes on with a snapshot whose caller has given up, so it may appear at any time.
+  Status RemoveUnanswered(const App& app) const;
 
  private:
   struct Taken {
@@ -36,6 +39,7 @@ class SnapshotUser final : public Workload {
   NameUser& names_;
   FileUser& files_;
   std::deque<Taken> taken_;
+  std::set<std::string> unanswered_;
 };
 
 Status TakeSnapshot(const App& app, const std::string& name, const std::string& guid);
