@@ -30,6 +30,15 @@ class FullDiskTest : public StoreFixture, public testing::WithParamInterface<std
     const StoreUsage usage = store_->Usage();
     return usage.free_bytes - std::min(usage.free_bytes, usage.reserve_bytes);
   }
+  // The index grows and shrinks by megabytes, whenever its background compaction runs.
+  uint64_t FreeOrInTheIndex() {
+    uint64_t bytes = 0;
+    for (const auto& file : std::filesystem::directory_iterator(directory_ + "/index")) {
+      std::error_code gone;
+      if (const uint64_t size = file.file_size(gone); !gone) bytes += size;
+    }
+    return bytes + store_->Usage().free_bytes;
+  }
   // Writes chunks 1, 2, ... until the disk is full, and returns their number.
   uint64_t Fill(const Bytes& content) {
     uint64_t chunks = 0;
@@ -78,10 +87,10 @@ TEST_P(FullDiskTest, OverwritingGoesOnAtNineTenths) {
 TEST_P(FullDiskTest, ThinlySpreadDeletesComeBackWithoutWrites) {
   const Bytes content = Pattern(50'000, 1);
   const uint64_t chunks = Fill(content);
-  const uint64_t before = store_->Usage().free_bytes;
+  const uint64_t before = FreeOrInTheIndex();
   for (uint64_t id = 10; id <= chunks; id += 10) ASSERT_TRUE(Erase(ChunkId{id}).ok());
   Rest();
-  EXPECT_GT(store_->Usage().free_bytes, before + chunks / 10 * content.size() * 3 / 4);
+  EXPECT_GT(FreeOrInTheIndex(), before + chunks / 10 * content.size() * 3 / 4);
   const auto segments = Segments(directory_);
   Rest();
   EXPECT_EQ(Segments(directory_), segments) << "nothing is rewritten without a gain";
