@@ -159,10 +159,11 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
     held = cache_->Lease(file->inode);
     if (held.kind == LeaseKind::kWrite && file->attached.kind == LeaseKind::kNone) {
       // Created and never written: the chunk announced with it is given back as never begun.
-      const auto view = cache_->Peek(file->inode);
-      file->data->AttachWrite(Epoch(held.number), view ? view->attr.size : 0,
-                              cache_->Layout(file->inode, held.number));
-      file->attached = held;
+      if (const auto view = cache_->Peek(file->inode)) {
+        file->data->AttachWrite(Epoch(held.number), view->attr.size,
+                                cache_->Layout(file->inode, held.number));
+        file->attached = held;
+      }
     }
     held = file->attached;
   }

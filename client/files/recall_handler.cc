@@ -230,10 +230,14 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
     // Created and not written yet: the chunk announced with it is given back as never begun.
     if (file->attached.kind == LeaseKind::kNone && held.kind == LeaseKind::kWrite &&
         held.number <= item.number()) {
-      const auto view = cache_->Peek(file->inode);
-      file->data->AttachWrite(Epoch(held.number), view ? view->attr.size : 0,
-                              cache_->Layout(file->inode, held.number));
-      file->attached = held;
+      if (const auto view = cache_->Peek(file->inode)) {
+        file->data->AttachWrite(Epoch(held.number), view->attr.size,
+                                cache_->Layout(file->inode, held.number));
+        file->attached = held;
+      } else {
+        keep_read =
+            false;  // a repeated request's grant brings no size or layout: the master recovers the chunk
+      }
     }
     const bool covered = file->attached.kind != LeaseKind::kNone && file->attached.number <= item.number();
     if (covered && file->attached.kind == LeaseKind::kWrite) {
