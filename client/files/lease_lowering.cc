@@ -163,6 +163,10 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
         file->data->AttachWrite(Epoch(held.number), view->attr.size,
                                 cache_->Layout(file->inode, held.number));
         file->attached = held;
+      } else {
+        // A repeated request's grant brings no size or layout: the master recovers the chunk.
+        (void)access_times_->DropLease(file->inode, held.number);  // nothing was exposed
+        if (!shutdown_->stopping()) PostRelease(*file, held.number);
       }
     }
     held = file->attached;

@@ -265,6 +265,27 @@ TEST_F(RecallTest, NothingIsKeptOfAWriteLeaseThatCameWithoutTheSize) {
   EXPECT_TRUE(client->Close(*handle).ok());
 }
 
+TEST_F(RecallTest, AWriteLeaseThatCameWithoutTheSizeIsReleasedUnasked) {
+  auto client = Connect();
+  master.DropNextReplies(1);
+  auto created = client->Create(root, kRoot, "a", {}, {.write = true});
+  ASSERT_TRUE(created.ok());
+  ASSERT_EQ(master.Repeats(), 1);
+  const uint64_t inode = created->entry.attr.inode.value();
+  ASSERT_TRUE(master.Holds(inode));
+  {
+    const auto limit = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+    const InterruptScope scope([&] { return std::chrono::steady_clock::now() > limit; });
+    client->Suspend();
+  }
+  EXPECT_FALSE(master.Holds(inode));
+  EXPECT_TRUE(master.commits().empty());
+  client->Resume();
+  EXPECT_TRUE(client->Write(created->handle, 0, Bytes("x")).ok());
+  EXPECT_TRUE(client->Close(created->handle).ok());
+  EXPECT_EQ(replicas.files[inode], "x");
+}
+
 TEST_F(RecallTest, ARepeatedRecallIsAnsweredAgainWithTheSameCommit) {
   auto client = Connect();
   auto created = client->Create(root, kRoot, "a", {}, {.write = true});
