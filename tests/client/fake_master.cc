@@ -426,7 +426,7 @@ void FakeMaster::HandleRequest(const std::shared_ptr<Channel>& channel, const pr
     reply = stored->second;
   } else {
     reply = Execute(session, request);
-    if (IsMutation(request) || reply.log_index() != 0) session.results[request.number()] = reply;
+    if (IsMutation(request)) session.results[request.number()] = reply;
   }
   if (drop_replies_ > 0) {
     --drop_replies_;
@@ -454,7 +454,7 @@ proto::Reply FakeMaster::Execute(SessionState& session, const proto::Request& re
   }
   status = ExecuteNamespace(session, request, &reply);
   if (status.code() == StatusCode::kNotSupported) status = ExecuteFile(session, request, &reply);
-  if (status.ok() && (IsMutation(request) || (logs_leases && request.has_lease()))) reply.set_log_index(++log_index_);
+  if (status.ok() && IsMutation(request)) reply.set_log_index(++log_index_);
   if (request.has_sync() || request.write_back().durable()) SyncLog();
   if (!status.ok()) *reply.mutable_status() = ToProto(status);
   return reply;

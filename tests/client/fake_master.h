@@ -52,7 +52,6 @@ class FakeMaster {
   void RefuseLocks();  // all from now on
   void BreakStreams();
   std::atomic<uint32_t> lost_commands{0};  // told with the next greeting
-  std::atomic<bool> logs_leases{false};    // a LeaseOp counts as a mutation, whose result is stored
   void HaveTruncatedEarlier();  // from now on: a LeaseOp is answered as if the file had been written since its truncation
   void BeOlder();  // from the next session on: a master that does not know InodeCommit.add_mode
   // The next request of this kind waits until ReleaseHeld.

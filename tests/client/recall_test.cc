@@ -237,32 +237,18 @@ TEST_F(RecallTest, NothingIsKeptOfALeaseWhoseGrantHasNotArrived) {
 }
 
 TEST_F(RecallTest, NothingIsKeptOfAWriteLeaseThatCameWithoutTheSize) {
-  const uint64_t inode = master.AddFile(1, "a", 0644, 0, 0, 100);
   auto client = Connect();
-  auto handle = client->Open(root, InodeId(inode), {.write = true});
-  ASSERT_TRUE(handle.ok());
-  ASSERT_TRUE(master.Recall(inode, proto::LEASE_NONE));
-  ASSERT_EQ(master.AwaitRecallReply(inode).inode(), inode);
-  master.logs_leases = true;
-  master.Hold(Op::kLease);
-  std::atomic<bool> give_up{false};
-  std::thread writer([&] {
-    const InterruptScope scope([&] { return give_up.load(); });
-    EXPECT_EQ(client->Write(*handle, 0, Bytes("x")).code(), StatusCode::kInterrupted);
-  });
-  EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
-  give_up = true;
-  writer.join();
   master.DropNextReplies(1);
-  master.ReleaseHeld();
-  ASSERT_TRUE(master.WaitFor([&] { return master.Repeats() == 1; }));
-
+  auto created = client->Create(root, kRoot, "a", {}, {.write = true});
+  ASSERT_TRUE(created.ok());
+  ASSERT_EQ(master.Repeats(), 1);
+  const uint64_t inode = created->entry.attr.inode.value();
   ASSERT_TRUE(master.Recall(inode, proto::LEASE_READ));
   const proto::RecallReply reply = master.AwaitRecallReply(inode);
+  EXPECT_TRUE(reply.still_open());
   EXPECT_FALSE(reply.has_commit());
   EXPECT_EQ(reply.keep(), proto::LEASE_NONE);
-  EXPECT_EQ(client->GetAttr(root, InodeId(inode))->attr.size, 100u);
-  EXPECT_TRUE(client->Close(*handle).ok());
+  EXPECT_TRUE(client->Close(created->handle).ok());
 }
 
 TEST_F(RecallTest, AWriteLeaseThatCameWithoutTheSizeIsReleasedUnasked) {
