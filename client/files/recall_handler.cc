@@ -235,8 +235,8 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
                                 cache_->Layout(file->inode, held.number));
         file->attached = held;
       } else {
-        keep_read =
-            false;  // a repeated request's grant brings no size or layout: the master recovers the chunk
+        // A repeated request's grant brings no size or layout: the master recovers the chunk.
+        keep_read = false;
       }
     }
     const bool covered = file->attached.kind != LeaseKind::kNone && file->attached.number <= item.number();
