@@ -1,0 +1,109 @@
+"""A local cluster in which each server has a disk of its own, and can lose power.
+
+    site = start(masters=3, periodic_sync=False)    # the fixture in conftest.py
+    (site.top / "file").write_text("unsynced")
+    site.power_cycle()                              # everything, the mounts too
+    site.power_cycle(*site.chunkservers)            # masters and mounts survive
+    site.rolled_back()
+
+The boot id belongs to the mount namespace, so a process runs one site at a time.
+"""
+
+import os
+import signal
+import uuid
+
+from cluster import Cluster, attempt, run, wait_until
+from power_disk import Disk
+
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+
+
+class PowerSite(Cluster):
+    def __init__(self, directory, binaries, images, masters=1, chunkservers=3, forgetful=False,
+                 periodic_sync=True, lease_ms=2000):
+        """After a cut, changes wait `lease_ms` for the dead mounts."""
+        super().__init__(directory, binaries)
+        self.top = directory / "mount"
+        self.chunkservers = [f"cs{n + 1}" for n in range(chunkservers)]
+        self.masters = [f"master{n + 1}" for n in range(masters)] if masters > 1 else ["master"]
+        self.etcd = ["etcd1", "etcd2", "etcd3"] if masters > 1 else []
+        self.mounts = {"mount": ()}
+        self.disks = {part: Disk(images / part, directory / "data" / part, forgetful)
+                      for part in self.chunkservers + self.masters + self.etcd}
+        self.off = set()
+        self.options = [f"--masters={masters}", f"--chunkservers={chunkservers}", f"--mount={self.top}",
+                        "--mount-flag=-oallow_other", f"--master-flag=--session-lease-ms={lease_ms}"]
+        # A release without the flag has no periodic sync.
+        if not periodic_sync and "--sync-interval-ms" in run(binaries / "cairn-chunkserver", "--help"):
+            self.options.append("--chunkserver-flag=--sync-interval-ms=0")
+
+    def start(self, *options):
+        self.cairn("up", *self.options, *options)
+
+    def mount(self, name, *options):
+        """A further mount. It is a part, which `cut` ends and `boot` brings back."""
+        self.mounts[name] = options
+        return super().mount(name, "--pid-file", self.directory / "run" / f"{name}.pid", *options)
+
+    def attempt(self, *arguments):
+        """Runs a `cairn` command that may fail."""
+        return attempt(self.binaries / "cairn", "--dir", self.directory, *arguments)
+
+    def rolled_back(self):
+        return self.json("loss", "list").get("rolled_back", [])
+
+    def running(self):
+        files = self.directory.glob("run/*.pid")
+        return [file.stem for file in files if os.path.exists(f"/proc/{self.pid(file.stem)}")]
+
+    def cut(self, *parts):
+        """Cuts the power of these parts, or of all, at one moment."""
+        parts = set(parts or [*self.disks, *self.mounts, *self.running()]) - self.off
+        running = parts.intersection(self.running())
+        pids = [self.pid(part) for part in running]
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        for pid in pids:  # so that none sees its disk fail
+            self.freeze(pid)
+        for part in parts & self.disks.keys():
+            self.disks[part].cut()
+        for pid in pids:
+            os.kill(pid, signal.SIGKILL)
+        assert wait_until(lambda: running.isdisjoint(self.running()), pause_s=0.01), self.running()
+        for part in parts:
+            (self.directory / "run" / f"{part}.pid").unlink(missing_ok=True)
+            if part in self.mounts:
+                attempt("umount", "--lazy", self.directory / part)
+        self.off |= parts
+
+    def boot(self, *parts):
+        """Starts these parts in order, or all, on what their disks have kept."""
+        booting = self.off.intersection(parts or self.off)
+        self.off -= booting
+        for part in booting & self.disks.keys():
+            self.disks[part].detach()
+            self.disks[part].attach()
+        boot_id = self.directory / "boot_id"
+        boot_id.write_text(f"{uuid.uuid4()}\n")
+        if not boot_id.samefile(BOOT_ID):
+            run("mount", "--bind", boot_id, BOOT_ID)
+        further = self.mounts.keys() - {"mount"}
+        if not parts:
+            self.cairn("up")
+        for part in parts or booting & further:
+            if part in further:
+                (self.directory / part).rmdir()
+                self.mount(part, *self.mounts[part])
+            else:
+                self.cairn("up", "--only", part)
+
+    def power_cycle(self, *parts):
+        self.cut(*parts)
+        self.boot()
+
+    def close(self):
+        self.cut()
+        for disk in self.disks.values():
+            disk.detach()
+        attempt("umount", BOOT_ID)
