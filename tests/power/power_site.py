@@ -9,6 +9,7 @@
 The boot id belongs to the mount namespace, so a process runs one site at a time.
 """
 
+import json
 import os
 import signal
 import uuid
@@ -17,6 +18,7 @@ from cluster import Cluster, attempt, run, wait_until
 from power_disk import Disk
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
+EXIT_USAGE, EXIT_FOUND = 2, 6
 
 
 class PowerSite(Cluster):
@@ -51,7 +53,11 @@ class PowerSite(Cluster):
         return attempt(self.binaries / "cairn", "--dir", self.directory, *arguments)
 
     def rolled_back(self):
-        return self.json("loss", "list").get("rolled_back", [])
+        result = self.attempt("loss", "list", "--rolled-back", "--json")
+        if result.returncode == EXIT_USAGE:  # a release that keeps no such list
+            return []
+        assert result.returncode in (0, EXIT_FOUND), result
+        return json.loads(result.stdout)["rolled_back"]
 
     def running(self):
         files = self.directory.glob("run/*.pid")
