@@ -43,6 +43,12 @@ def machine(boot_id: str) -> Iterator[None]:
         yield
 
 
+def pack(archive: Path, *more: str) -> None:
+    # RocksDB's LOG describes the machine. `cairn up` makes new certificates for etcd.
+    run("tar", "-C", HOME, "--sparse", "--sort=name", "--numeric-owner", "--exclude=LOG",
+        "--exclude=LOG.old.*", "-cJf", archive, "cluster.json", "data", "expected.json", *more)
+
+
 def describe(path: Path) -> dict[str, Any]:
     info = path.lstat()
     fields = ("ino", "mode", "uid", "gid", "nlink", "size", "rdev", "mtime_ns", "ctime_ns")

@@ -16,6 +16,7 @@ from unittest import mock
 import fixture
 from cluster import Cluster, attempt, enter_namespaces, run
 from fixture import HOME, MOUNT, content
+from fixture_test import without_new_keys
 from make_fixture import remount, write
 
 ARCHIVE = fixture.ARCHIVE.with_name("0356644.tar.xz")
@@ -32,6 +33,15 @@ def answer(cluster: Cluster, command: str) -> Any:
         return json.loads(text)
     except json.JSONDecodeError:
         return [json.loads(line) for line in text.splitlines()]
+
+
+def require_same_answers(cluster: Cluster, expected: Any, stable: list[str]) -> None:
+    for command, before in expected["answers"].items():
+        now = answer(cluster, command)
+        missing = fixture.shape(before) - fixture.shape(now)
+        assert not missing, f"{command} lacks {missing}"
+        if command in stable:
+            assert without_new_keys(now, before) == before, f"{command} gave {before}, and now {now}"
 
 
 def pipe(cluster: Cluster, lines: list[str], *arguments: str) -> None:
@@ -97,9 +107,7 @@ def make(cluster: Cluster) -> None:
     os.write(descriptor, content("open", 20_000))
     os.fsync(descriptor)
     cluster.kill("mount", *(f"{kind}{number}" for kind in ("master", "etcd", "cs") for number in "123"))
-    # RocksDB's LOG describes the machine. `cairn up` makes new certificates for etcd.
-    run("tar", "-C", HOME, "--sparse", "--sort=name", "--numeric-owner", "--exclude=LOG",
-        "--exclude=LOG.old.*", "-cJf", ARCHIVE, "cluster.json", "data", "expected.json", "identities")
+    fixture.pack(ARCHIVE, "identities")
 
 
 if __name__ == "__main__":

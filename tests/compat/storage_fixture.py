@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import fixture
-from cluster import enter_namespaces, require, run, wait_until
+from cluster import enter_namespaces, require, wait_until
 from fixture import HOME, MOUNT, content
 from make_fixture import remount, write
 from secure_fixture import answer, describe_snapshot, pipe
@@ -118,9 +118,7 @@ def make(site: Site) -> None:
     }
     (HOME / "expected.json").write_text(json.dumps(expected, indent=1))
     site.kill("mount", "master", *site.addresses("cs"))
-    # RocksDB's LOG describes the machine.
-    run("tar", "-C", HOME, "--sparse", "--sort=name", "--numeric-owner", "--exclude=LOG",
-        "--exclude=LOG.old.*", "-cJf", ARCHIVE, "cluster.json", "data", "expected.json")
+    fixture.pack(ARCHIVE)
 
 
 if __name__ == "__main__":

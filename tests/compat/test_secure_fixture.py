@@ -11,9 +11,9 @@ import pytest
 import fixture
 from cluster import run
 from fixture import HOME, MOUNT, content
-from fixture_test import without_new_keys
 from group import Group
-from secure_fixture import ARCHIVE, RECORDS, STABLE_ANSWERS, answer, as_identity, describe_snapshot, pipe
+from secure_fixture import (ARCHIVE, RECORDS, STABLE_ANSWERS, as_identity, describe_snapshot, pipe,
+                            require_same_answers)
 
 pytestmark = pytest.mark.skipif(not shutil.which("etcd"), reason="this needs etcd (scripts/install-packages)")
 
@@ -56,11 +56,7 @@ class TestReadingAfterACrash:
 
     def test_commands_answer_as_before(self, cluster: Group, expected: Any) -> None:
         cluster.standbys()
-        for command, before in expected["answers"].items():
-            now = answer(cluster, command)
-            assert fixture.shape(before) - fixture.shape(now) == set(), command
-            if command in STABLE_ANSWERS:
-                assert without_new_keys(now, before) == before, command
+        require_same_answers(cluster, expected, STABLE_ANSWERS)
 
     def test_identities_keep_their_rights(self, cluster: Group) -> None:
         granted = as_identity(cluster, "tenant", "cat", "/team/counter")

@@ -14,7 +14,7 @@ from cluster import run, wait_until
 from fixture import HOME, MOUNT, content
 from fixture_test import without_new_keys
 from gateway import Bucket, Site, outcome, sha256
-from secure_fixture import answer, describe_snapshot, pipe
+from secure_fixture import describe_snapshot, pipe, require_same_answers
 from storage_fixture import (ARCHIVE, COLD, COLD_BYTES, PART, RECORDS, STABLE_ANSWERS, describe_objects,
                              is_cold, open_bucket)
 
@@ -58,11 +58,7 @@ class TestReadingAfterACrash:
         assert {name: describe_snapshot(name) for name in ("one", "two")} == expected["snapshots"]
 
     def test_commands_answer_as_before(self, site: Site, expected: Any) -> None:
-        for command, before in expected["answers"].items():
-            now = answer(site, command)
-            assert fixture.shape(before) - fixture.shape(now) == set(), command
-            if command in STABLE_ANSWERS:
-                assert without_new_keys(now, before) == before, command
+        require_same_answers(site, expected, STABLE_ANSWERS)
 
     def test_objects_and_keys_are_unchanged(self, site: Site, bucket: Bucket, expected: Any) -> None:
         reader, revoked = (bucket.through(site.gateways[0].client(expected["keys"][name]))
