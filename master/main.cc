@@ -54,6 +54,7 @@ struct Flags {
   bool show_position = false;
   bool leave_etcd = false;
   bool recover_etcd = false;
+  bool accept_copied_tails = false;
   bool new_authority = false;
   std::string ca_certificate_file;
   std::string ca_key_file;
@@ -64,7 +65,7 @@ struct Flags {
   cairn::DaemonOptions daemon;
   cairn::master::MasterServerOptions server;
 
-  bool offline() const { return show_position || leave_etcd || recover_etcd || new_authority; }
+  bool offline() const { return show_position || leave_etcd || recover_etcd || accept_copied_tails || new_authority; }
   std::string token_file() const { return admin_token_file.empty() ? data + "/admin-token" : admin_token_file; }
 };
 
@@ -207,6 +208,10 @@ void AddGroupFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   command("--recover-etcd", flags->recover_etcd, "After the loss of etcd: let this data directory begin a new log, then exit")
       ->needs("--etcd")
       ->excludes("--show-position", "--leave-etcd");
+  command("--accept-copied-tails", flags->accept_copied_tails,
+          "Let the running masters go on from copies of their crashed directories, then exit; changes made after the copying are lost")
+      ->needs("--etcd")
+      ->excludes("--show-position", "--leave-etcd", "--recover-etcd");
 }
 
 void AddSecurityFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
@@ -221,7 +226,7 @@ void AddSecurityFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   certificate->needs(app->add_option("--ca-key", flags->ca_key_file, "PEM file with the key of --ca-cert")->needs(certificate));
   app->add_flag("--new-authority", flags->new_authority,
                 "After the loss or theft of the cluster key: replace it, the CA and the admin token, then exit. All machines must join again")
-      ->excludes("--restore", "--accept-rollback", "--show-position", "--leave-etcd", "--recover-etcd")
+      ->excludes("--restore", "--accept-rollback", "--show-position", "--leave-etcd", "--recover-etcd", "--accept-copied-tails")
       ->configurable(false);
 }
 
@@ -387,7 +392,20 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   return cairn::kExitOk;
 }
 
+// A master may be running with the same flags, so its directory, log and pid file are left alone.
+int RunAcceptCopiedTails(const Flags& flags) {
+  const auto etcd = cairn::master::ConnectEtcd(flags.server.group.etcd);
+  const auto report = etcd.ok() ? cairn::master::AcceptCopiedTails(etcd->get(), flags.server.group.prefix) : etcd.status();
+  if (!report.ok()) {
+    cairn::PrintMessage(std::cerr, "cairn-master", report.status().ToString());
+    return ExitCodeOf(report.status());
+  }
+  std::cout << *report << "\n";
+  return cairn::kExitOk;
+}
+
 int Run(Flags& flags) {
+  if (flags.accept_copied_tails) return RunAcceptCopiedTails(flags);
   PlaceClusterKey(flags);
   cairn::CreateFilesPrivately();
   flags.mounts.Await({flags.data});

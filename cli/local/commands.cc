@@ -22,6 +22,8 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
                  "Number of masters; with several, three etcd members keep their log (default 1; may be changed later)")
       ->check(CLI::Range(1, kMaxLocalMasters));
   up->add_flag("--open", up_options->open, "Create the cluster without TLS and identities: every user of the machine controls it");
+  up->add_flag("--accept-copied-tails", up_options->accept_copied_tails,
+               "Start a copy of a crashed cluster with several masters; changes made after the copying are lost");
   up->add_option("--policy", up_options->policy,
                  "Policy of the root directory, e.g. replicas=3,write_quorum=2,chunk_bytes=64MiB");
   up->add_option("--only", up_options->only, "Start just this part: master (or master1, ..., etcd1, ...), cs1, cs2, ..., mount, s3");

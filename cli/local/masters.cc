@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <map>
 #include <ostream>
+#include <utility>
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/process.h"
@@ -28,6 +29,8 @@ namespace {
 
 constexpr int64_t kLeaderTimeoutMs = 60'000;
 constexpr int64_t kRemovalTimeoutMs = 15'000;
+// Of cairn-master. A master names it in its reason for having no leader exactly when it would help.
+constexpr char kAcceptCopiesFlag[] = "--accept-copied-tails";
 
 std::string NumberedMaster(int number) { return "master" + std::to_string(number); }
 
@@ -173,6 +176,31 @@ Status LocalMasters::StopFollowers() {
   return Status::Ok();
 }
 
+bool LocalMasters::AllWaitWithCopiedTails() const {
+  const auto waits = [this](const LocalPart* master) {
+    if (cluster_.Running(*master) == 0) return true;
+    const auto group = AdminClient(std::vector{master->address}).ListMasters();
+    return group.ok() && group->no_leader_reason().find(kAcceptCopiesFlag) != std::string::npos;
+  };
+  return CanServe() && std::ranges::all_of(cluster_.Select(PartKind::kMaster, ""), waits);
+}
+
+Status LocalMasters::AcceptCopiedTails() {
+  if (!std::exchange(may_accept_copies_, false)) {
+    return {StatusCode::kFailedPrecondition,
+            "the masters did not stop cleanly, and their last changes are in files that have been copied. "
+            "To go on from the copies, run `cairn up --accept-copied-tails`. That loses nothing if no master "
+            "has run since the copying began, and otherwise the changes made since"};
+  }
+  const LocalPart& any = *cluster_.Select(PartKind::kMaster, "").front();
+  CAIRN_ASSIGN_OR_RETURN(std::vector<std::string> line, cluster_.CommandLine(any, {}));
+  line.emplace_back(kAcceptCopiesFlag);
+  CAIRN_ASSIGN_OR_RETURN(const std::string report, RunForOutput(line, layout_.ErrorFile("accept-tails")));
+  *context_.err << report;
+  WaitUntil(kLeaderTimeoutMs, [this] { return !AllWaitWithCopiedTails(); });
+  return Status::Ok();
+}
+
 Status LocalMasters::AwaitLeader() {
   // A master may be blocked for a moment, until another one has founded the log.
   constexpr int kBlockedPolls = 40;
@@ -200,6 +228,11 @@ Status LocalMasters::AwaitLeader() {
     last = cluster_.CheckStartedParts();
     if (!last.ok()) return true;
     last = check();
+    if (!last.ok() && AllWaitWithCopiedTails()) {
+      const Status accepted = AcceptCopiedTails();
+      if (!accepted.ok()) last = accepted;
+      return !accepted.ok();
+    }
     blocked = last.code() == StatusCode::kFailedPrecondition ? blocked + 1 : 0;
     return last.ok() || blocked == kBlockedPolls;
   };

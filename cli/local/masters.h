@@ -31,10 +31,14 @@ class LocalMasters {
   Status Resize(int count, const std::string& only);
   // Whether enough parts run to have a leader.
   bool CanServe() const;
+  // If the masters turn out to have only copies of their tails, those are accepted.
+  void AllowCopiedTails() { may_accept_copies_ = true; }
 
  private:
   Status StartEtcd(const std::string& only);
   Status AwaitLeader();
+  bool AllWaitWithCopiedTails() const;
+  Status AcceptCopiedTails();
   Status StopFollowers();
   Status JoinEtcd();
   Status LeaveEtcd();
@@ -47,6 +51,7 @@ class LocalMasters {
   Context& context_;
   LocalCluster& cluster_;
   LocalLayout& layout_;
+  bool may_accept_copies_ = false;
 };
 
 }  // namespace cairn::cli

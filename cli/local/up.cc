@@ -158,6 +158,7 @@ Result<Plan> MakePlan(const std::string& directory, const UpOptions& options) {
 
 Status StartParts(Context& context, LocalCluster& cluster, const UpOptions& options, int wanted_masters) {
   LocalMasters masters(context, cluster);
+  if (options.accept_copied_tails) masters.AllowCopiedTails();
   if (wanted_masters != 0) CAIRN_RETURN_IF_ERROR(masters.Resize(wanted_masters, options.only));
   CAIRN_RETURN_IF_ERROR(masters.Start(options.only));
   const std::vector<LocalPart*> chunkservers = cluster.Select(PartKind::kChunkserver, options.only);

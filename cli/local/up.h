@@ -21,6 +21,7 @@ struct UpOptions {
   std::optional<bool> s3;  // whether there is a gateway; none: as before
   bool metrics = false;  // every part serves metrics from now on
   std::string console;   // "on", "off", or where the master serves the web console; empty: as before
+  bool accept_copied_tails = false;
   // Further flags of the daemons; replace those remembered, if any are given.
   std::vector<std::string> master_flags, chunkserver_flags, mount_flags;
 };

@@ -50,6 +50,10 @@ enum class LogRule : uint8_t {
   kDamageIsNoEnd,           // a witness with a damaged tail yields to the others
   kOldTailsAreDetected,     // and so does one whose tail was put back to an earlier state
   kFirstPieceIsLogged,      // which shows from the start, as a list's first piece also goes to etcd
+  kTearIsAnEnd,             // a witness whose last write was torn takes over
+  kTearShowsOldSector,      // but only if a sector proves that the write never finished
+  kIdleLogNeedsNoTail,      // an idle leader notes in the head that etcd has every answered change
+  kIdleNoteBindsWhenSent,   // and answers from the tails no more once that write is under way
   kAppliedBytesAreSkipped,  // a store that is ahead of etcd does not apply those bytes again
 };
 
@@ -99,6 +103,7 @@ struct ReplicationOptions {
   int64_t silence_ns = 3 * kNanosPerSecond;      // a master whose record is this old counts as down
   int64_t witness_ns = 20 * kNanosPerMilli;      // a piece goes to etcd if a witness takes longer
   int64_t healthy_ns = 5 * kNanosPerSecond;      // before witnesses are listed
+  int64_t idle_ns = 5 * kNanosPerSecond;         // without a piece, before a successor needs no tail
 
   size_t part_bytes = size_t{128} << 10;
   size_t page_bytes = size_t{4} << 20;  // read and applied in one step

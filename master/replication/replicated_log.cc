@@ -131,11 +131,19 @@ void ReplicatedLog::CountAppend(size_t bytes, int64_t start_ns) {
   counters.append_nanos += static_cast<uint64_t>(clock_.NowNanos() - start_ns);
 }
 
+bool ReplicatedLog::HeadNamesAPiece() const {
+  return head_.confirmed() != 0 && (flight_ == nullptr || flight_->write.next.confirmed() != 0 ||
+                                    !client_.Holds(LogRule::kIdleNoteBindsWhenSent));
+}
+
 Status ReplicatedLog::Append(MetaTxn* batch, uint64_t last_index) {
   std::optional<std::string> piece = tails_.Finish();
-  if (piece) confirmed_ = LogOffset(head_.end()) + unlogged_.size() + piece->size();
-  // Until the head names a piece, a tail of any age would pass for a complete one.
-  if (head_.confirmed() == 0 && client_.Holds(LogRule::kFirstPieceIsLogged)) piece.reset();
+  if (piece) {
+    confirmed_ = LogOffset(head_.end()) + unlogged_.size() + piece->size();
+    confirmed_ns_ = clock_.NowNanos();
+  }
+  // Unless the head names a piece, a successor takes over with a tail of any age, or with none.
+  if (!HeadNamesAPiece() && client_.Holds(LogRule::kFirstPieceIsLogged)) piece.reset();
   if (!piece) AwaitFlight();
   CAIRN_RETURN_IF_ERROR(term_status_);
   CAIRN_RETURN_IF_ERROR(batch->status());
@@ -205,6 +213,9 @@ Status ReplicatedLog::ConfirmLeadership() {
     CAIRN_RETURN_IF_ERROR(CommitToStore(&nothing));
   }
   const int64_t now_ns = clock_.NowNanos();
+  if (unlogged_.empty() && now_ns - confirmed_ns_ >= client_.options().idle_ns &&
+      client_.Holds(LogRule::kIdleLogNeedsNoTail))
+    confirmed_ = 0;
   const bool many =
       unlogged_.size() >= client_.options().part_bytes / 2 || pieces_since_write_ >= Witness::kBlocks / 4;
   if (now_ns < next_beat_ns() && !many && leads()) return Status::Ok();

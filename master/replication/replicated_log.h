@@ -87,6 +87,8 @@ class ReplicatedLog final : public MetadataLog {
   // The head for a write that brings etcd up to date, which may therefore change the list.
   proto::LogHead HeadWithWantedWitnesses() const;
   std::string AfterUnlogged(const std::string& batch) const;
+  // Whether etcd's head names a confirmed piece, whatever becomes of a write under way.
+  bool HeadNamesAPiece() const;
   // Also records the store's position. An error ends the term.
   Status CommitToStore(MetaTxn* batch);
   bool FlightIsDecided() const { return flight_ == nullptr || flight_->decided; }
@@ -118,6 +120,7 @@ class ReplicatedLog final : public MetadataLog {
   std::string unlogged_;  // committed pieces beyond the head's end; at most one part
   size_t pieces_since_write_ = 0;
   uint64_t confirmed_ = 0;  // for LogHead.confirmed
+  int64_t confirmed_ns_ = 0;
   uint64_t stored_sequence_ = 0;
   int64_t renewed_ns_ = 0;
   bool tail_may_be_missing_ = false;

@@ -5,8 +5,17 @@
 #include "master/replication/log_trimmer.h"
 #include "master/replication/role_machine.h"
 #include "master/replication/witness.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
+namespace {
+
+TailLayout TailLayoutFor(const MetaReader& store) {
+  constexpr uint32_t kSectorFramesLevel = 11;
+  return FeatureLevel(store) >= kSectorFramesLevel ? TailLayout::kSectors : TailLayout::kBlocks;
+}
+
+}  // namespace
 
 struct Replicator::Parts {
   Parts(const ReplicationOptions& options, KvService* kv, MetaStore* store, const Clock* time)
@@ -78,7 +87,7 @@ Status Replicator::Maintain() {
       // Only beside a leader: until then, a recovery may want what is left of the tail.
       if (!view.leader.empty() && !parts.reporter.short_of_space() &&
           WhyTailsAreOff(*parts.metadata.Latest()).empty())
-        witness->Renew(state->head.value);
+        witness->Renew(state->head.value, TailLayoutFor(*parts.metadata.Latest()));
     }
     CAIRN_RETURN_IF_ERROR(parts.reporter.Publish(*state));
     if (parts.log.leads() && state->term->instance() == parts.client.options().instance)

@@ -14,7 +14,7 @@
 namespace cairn::master {
 namespace {
 
-// A torn write looks like damage. If every tail has some, the longest one ends where a write was under way.
+// A torn write can look like damage. If every tail has some, the longest ends where a write was under way.
 bool LongestOfDamagedTails(const LogState& state, uint64_t own_end) {
   return std::ranges::all_of(state.head->witnesses(), [&](const proto::LogWitness& witness) {
     return std::ranges::any_of(state.members, [&](const auto& member) {
@@ -25,21 +25,51 @@ bool LongestOfDamagedTails(const LogState& state, uint64_t own_end) {
   });
 }
 
+// The offset up to which the log is known to be committed, from etcd and the masters' reports.
+uint64_t ReportedEnd(const LogState& state) {
+  const uint64_t log_id = state.head->end().log_id();
+  uint64_t end = LogOffset(state.head->end());
+  for (const auto& member : state.members) {
+    if (member->tail().log_id() == log_id) end = std::max(end, member->tail().offset());
+    if (member->applied().log_id() == log_id) end = std::max(end, LogOffset(member->applied()));
+  }
+  return end;
+}
+
+// The witnesses that report the longest copy of a tail, among the copies that are not known to lack anything.
+std::vector<const proto::LogMember*> HoldersOfBestCopy(const LogState& state) {
+  const proto::LogHead& head = state.head.value;
+  std::vector<const proto::LogMember*> holders;
+  uint64_t longest = ReportedEnd(state);
+  for (const auto& member : state.members) {
+    const proto::TailReport& tail = member->tail();
+    const uint64_t end = std::max(tail.end(), LogOffset(head.end()));
+    const bool replaced = std::ranges::any_of(head.witnesses(), [&](const proto::LogWitness& witness) {
+      return witness.name() == member->name() && witness.tail() != tail.id();
+    });
+    if (!replaced || tail.damaged() || tail.log_id() != head.end().log_id() || tail.epoch() != head.epoch() ||
+        tail.end() < head.confirmed() || end < longest)
+      continue;
+    if (end > longest) holders.clear();
+    longest = end;
+    holders.push_back(&member.value);
+  }
+  return holders;
+}
+
 // Null if the pieces hold every committed change.
 const char* DoubtOfTail(const LogClient& client, const LogState& state, const proto::LogPosition& store,
                         const Witness::Pieces& pieces) {
   const proto::TailReport own = client.options().witness->Report();
-  if (!ListsTail(state.head.value, own.id()))
-    return client.Holds(LogRule::kOnlyWitnessesSucceed) ? "is missing, new or a copy" : nullptr;
   const uint64_t end = LogOffset(state.head->end()) + pieces.data.size();
-  if (own.damaged() && client.Holds(LogRule::kDamageIsNoEnd) && !LongestOfDamagedTails(state, end))
-    return "is damaged";
-  uint64_t known_end = std::max(pieces.newest_end, LogOffset(store));
-  for (const auto& member : state.members) {
-    if (member->tail().log_id() == store.log_id()) known_end = std::max(known_end, member->tail().offset());
-    if (member->applied().log_id() == store.log_id())
-      known_end = std::max(known_end, LogOffset(member->applied()));
+  // While the head names no piece, the leader answers nothing without replacing the head.
+  if (state.head->confirmed() != 0) {
+    if (!ListsTail(state.head.value, own.id()))
+      return client.Holds(LogRule::kOnlyWitnessesSucceed) ? "is missing, new or a copy" : nullptr;
+    if (own.damaged() && client.Holds(LogRule::kDamageIsNoEnd) && !LongestOfDamagedTails(state, end))
+      return "is damaged";
   }
+  const uint64_t known_end = std::max({pieces.newest_end, LogOffset(store), ReportedEnd(state)});
   const bool old = end < known_end || pieces.newest_end < state.head->confirmed();
   return old && client.Holds(LogRule::kOldTailsAreDetected) ? "lacks some" : nullptr;
 }
@@ -50,12 +80,17 @@ Status YieldToWitnesses(const LogClient& client, const LogState& state, const ch
     if (witness.name() != client.options().name) others.push_back(witness.name());
   }
   const std::string& own = client.options().name;  // empty in an offline command
+  const char* const accept =
+      own.empty() || HoldersOfBestCopy(state).empty()
+          ? ""
+          : "run cairn-master with --accept-copied-tails, which loses any change made after the copying; ";
   return {
       StatusCode::kFailedPrecondition,
       fmt::format("the last changes of {} may be only in the masters' tails, and that of {} {}: {}; if all "
-                  "say this, see \"No tail is left\" in docs/operations/recovery.md",
+                  "say this, {}see \"No tail is left\" in docs/operations/recovery.md",
                   state.term->leader(), own.empty() ? "this master" : own, doubt,
-                  own.empty() ? "run this on another" : fmt::format("start {}", fmt::join(others, " or ")))};
+                  own.empty() ? "run this on another" : fmt::format("start {}", fmt::join(others, " or ")),
+                  accept)};
 }
 
 }  // namespace
@@ -102,6 +137,28 @@ Status EndTermFromTail(LogClient& client, const LogState& state, const proto::Lo
               pieces.data.size());
   if (reply.succeeded && !pieces.data.empty()) ++client.counters().tails_appended;
   return Status::Ok();
+}
+
+Result<std::vector<std::string>> ListCopiedTails(LogClient& client, const LogState& state) {
+  proto::LogHead next = state.head.value;
+  next.set_beat(next.beat() + 1);
+  std::vector<std::string> names;
+  for (const proto::LogMember* holder : HoldersOfBestCopy(state)) {
+    names.push_back(holder->name());
+    for (proto::LogWitness& witness : *next.mutable_witnesses()) {
+      if (witness.name() == holder->name()) witness.set_tail(holder->tail().id());
+    }
+  }
+  if (names.empty()) {
+    return Status(StatusCode::kFailedPrecondition,
+                  "no master reports a copied tail that is intact and recent enough: start all masters and "
+                  "repeat this command, or see \"No tail is left\" in docs/operations/recovery.md");
+  }
+  const std::string key = client.keys().Head();
+  const KvTxn txn{.compares = {{key, state.head.bytes}}, .puts = {{key, next.SerializeAsString()}}};
+  CAIRN_ASSIGN_OR_RETURN(const KvReply reply, client.Txn(txn));
+  if (reply.succeeded) return names;
+  return Status(StatusCode::kBusy, "the log in etcd changed meanwhile; see `cairn master list`");
 }
 
 }  // namespace cairn::master

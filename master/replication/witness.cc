@@ -16,7 +16,9 @@ bool ListsTail(const proto::LogHead& head, uint64_t id) {
 Witness::Witness(TailDisk* disk, LogRules rules, size_t blocks)
     : disk_(*disk), rules_(rules), blocks_(blocks), id_(disk->Id()) {
   const Result<std::string> file = disk_.ReadAll();
-  contents_ = DecodeTail(file.ok() ? *file : "", blocks_);
+  contents_ = DecodeTail(file.ok() ? *file : "", blocks_, rules_);
+  // Another write at that place could mix with the sectors of the torn one.
+  if (contents_.torn) problem_ = "the last write to its tail was torn";
   if (contents_.damaged) problem_ = id_ == 0 ? "it has no tail yet" : "its tail is damaged";
   if (!file.ok()) problem_ = file.status().message();
 }
@@ -32,7 +34,7 @@ Status Witness::Reserve(const proto::TailRequest& request, TailRecord* record, s
   CAIRN_RETURN_IF_ERROR(CheckOpen(request.piece()));
   if (disk_busy_) return {StatusCode::kBusy, "its disk is busy"};
   *record = {contents_.next_serial, request.piece()};
-  *blocks = EncodeTailRecord(*record);
+  *blocks = EncodeTailRecord(*record, contents_.layout);
   const uint64_t next = record->serial + blocks->size() / TailDisk::kBlockBytes;
   if (next - record->serial > blocks_ / 2) return {StatusCode::kNoSpace, "the piece is too large"};
   for (auto& records = contents_.records; !records.empty() && records.front().serial + blocks_ < next;
@@ -112,15 +114,16 @@ void Witness::CheckFile() {
   if (problem_.empty() && present != id_) problem_ = "its tail was removed, cut or replaced";
 }
 
-void Witness::Renew(const proto::LogHead& head) {
+void Witness::Renew(const proto::LogHead& head, TailLayout layout) {
   {
     const MutexLock lock(mu_);
+    if (problem_.empty() && contents_.layout != layout) problem_ = "its tail is of another feature level";
     // The head must have been read after the last confirmation.
     if (!std::exchange(problem_seen_, !problem_.empty()) || !head.witnesses().empty() ||
         std::exchange(disk_busy_, true))
       return;
   }
-  const Status formatted = disk_.Format(EmptyTail(blocks_));
+  const Status formatted = disk_.Format(EmptyTail(blocks_, layout));
   const uint64_t id = disk_.Id();
   const MutexLock lock(mu_);
   disk_busy_ = problem_seen_ = false;
@@ -128,7 +131,7 @@ void Witness::Renew(const proto::LogHead& head) {
   if (!formatted.ok() && problem_ != formatted.message())
     CAIRN_LOG(Warning, "this master cannot make its tail: {}", formatted.message());
   problem_ = formatted.message();
-  contents_ = {.next_serial = blocks_};
+  contents_ = {.next_serial = blocks_, .layout = layout};
   id_ = id;
 }
 

@@ -40,8 +40,8 @@ class Witness {
   void Seal();
   // With the epoch 0, of the latest epoch that has a piece there.
   Pieces After(const proto::LogPosition& position, uint64_t epoch) const;
-  // Makes a missing or faulty tail anew, once `head` lists no witness.
-  void Renew(const proto::LogHead& head);
+  // Makes a missing or faulty tail anew, or one of another layout, once `head` lists no witness.
+  void Renew(const proto::LogHead& head, TailLayout layout);
   // On the thread that renews.
   void CheckFile();
 

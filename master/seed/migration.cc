@@ -90,15 +90,7 @@ Result<LogState> ReadFromAnyMember(LogClient& client) {
 }
 
 // Waits out the last leader's window as a candidate does, so that it is silent once the log is closed.
-Result<LogState> ReadIdleLog(LogClient& client, Uuid cluster) {
-  CAIRN_ASSIGN_OR_RETURN(LogState state, ReadFromAnyMember(client));
-  if (state.identity.bytes && state.identity->cluster() != cluster.ToString()) {
-    return Status(StatusCode::kWrongCluster,
-                  fmt::format("the log in etcd belongs to cluster {}, this store to {}: check --etcd and "
-                              "--etcd-prefix. If an empty master founded that cluster by mistake, stop it, "
-                              "empty its directory and run {}",
-                              state.identity->cluster(), cluster.ToString(), HowToClear(client)));
-  }
+Result<LogState> AwaitSilentLeader(LogClient& client, const LogState& state) {
   if (!state.exists()) return state;
   // After a resignation there is no window, but a running standby needs a moment to take over.
   constexpr int64_t kPollNanos = 100 * kNanosPerMilli;
@@ -111,6 +103,18 @@ Result<LogState> ReadIdleLog(LogClient& client, Uuid cluster) {
     if (now.head.bytes != state.head.bytes) return now.term.bytes ? StillLeads(now) : ChangedMeanwhile();
   }
   return state;
+}
+
+Result<LogState> ReadIdleLog(LogClient& client, Uuid cluster) {
+  CAIRN_ASSIGN_OR_RETURN(LogState state, ReadFromAnyMember(client));
+  if (state.identity.bytes && state.identity->cluster() != cluster.ToString()) {
+    return Status(StatusCode::kWrongCluster,
+                  fmt::format("the log in etcd belongs to cluster {}, this store to {}: check --etcd and "
+                              "--etcd-prefix. If an empty master founded that cluster by mistake, stop it, "
+                              "empty its directory and run {}",
+                              state.identity->cluster(), cluster.ToString(), HowToClear(client)));
+  }
+  return AwaitSilentLeader(client, state);
 }
 
 // Errors: those of Follower::Advance.
@@ -307,6 +311,22 @@ Result<std::string> LeaveLog(const std::string& store_directory, KvService* kv, 
       "The log is closed at sequence {}, and this store holds all of it.\n"
       "Start this master without --etcd. The others can no longer lead.",
       own.position.sequence());
+}
+
+Result<std::string> AcceptCopiedTails(KvService* kv, const std::string& prefix) {
+  LogClient client(kv, OfflineOptions(prefix));
+  CAIRN_ASSIGN_OR_RETURN(const LogState state, ReadFromAnyMember(client));
+  if (!state.exists())
+    return Status(StatusCode::kFailedPrecondition, "etcd holds no log: check --etcd and --etcd-prefix");
+  if (state.head->confirmed() == 0) return std::string("Nothing to accept: etcd has every change.");
+  const Status silent = AwaitSilentLeader(client, state).status();
+  if (silent.code() == StatusCode::kBusy) return std::string("Nothing to accept: a master leads.");
+  CAIRN_RETURN_IF_ERROR(silent);
+  CAIRN_ASSIGN_OR_RETURN(const auto names, ListCopiedTails(client, state));
+  return fmt::format(
+      "The copied tails of {} are accepted, and a master takes over in a few seconds.\n"
+      "Any change that {} answered after the copying is lost. Never start the originals again.",
+      fmt::join(names, ", "), state.term->leader());
 }
 
 Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv, const std::string& prefix) {

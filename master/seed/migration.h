@@ -31,4 +31,7 @@ Result<std::string> RecoverLog(const std::string& store_directory, KvService* kv
 // Before a rollback is accepted for all masters: adds what this one's tail holds beyond its store.
 Status ApplyTail(const std::string& store_directory);
 
+// Lets masters that wait with copies of their tails take over. It uses only etcd, so they may keep running.
+Result<std::string> AcceptCopiedTails(KvService* kv, const std::string& prefix);
+
 }  // namespace cairn::master

@@ -140,6 +140,14 @@ def damage_two_tails(group, go_on):
     group.cairn("up")
 
 
+def copy_all_tails(group, go_on):
+    crash(group, *MASTERS)
+    for tail in (group.data(master) / "tail" for master in MASTERS):
+        os.rename(shutil.copy(tail, f"{tail}.copy"), tail)
+    group.require_refusal("--accept-copied-tails", "up")
+    offline(group, choose.choice(MASTERS), "--accept-copied-tails")
+
+
 def hang_a_disk(group, go_on):
     leader, disk = group.leader(), group.data(choose.choice(group.standbys()))
     run("fsfreeze", "--freeze", disk)
@@ -175,8 +183,8 @@ def check(group):
 
 def accidents(group):
     kinds = (cut_power, damage_two_tails, hang_a_disk, stall_etcd, restart_one_alone, fill_a_disk,
-             kill_the_leader)
-    for accident in itertools.islice(itertools.cycle(kinds), int(os.environ.get("CAIRN_FAILOVERS", "7"))):
+             kill_the_leader, copy_all_tails)
+    for accident in itertools.islice(itertools.cycle(kinds), int(os.environ.get("CAIRN_FAILOVERS", "8"))):
         with changes(group) as go_on:
             accident(group, go_on)
         group.leader()

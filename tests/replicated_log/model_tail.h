@@ -3,7 +3,6 @@
 // Thread-safety: one thread at a time.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -14,6 +13,8 @@
 namespace cairn::master {
 
 struct ModelTail final : TailDisk {
+  static constexpr size_t kSectorBytes = 512;
+
   Result<std::string> ReadAll() override { return written; }
   Status Format(std::string_view bytes) override {
     CAIRN_RETURN_IF_ERROR(error);
@@ -33,10 +34,12 @@ struct ModelTail final : TailDisk {
   uint64_t Id() override { return written.empty() ? 0 : id; }
 
   void LosePower() { written = synced; }
-  // Only the start of what was not synced reaches the disk.
-  void Tear() {
-    const auto [old, fresh] = std::ranges::mismatch(synced, written);
-    if (old != synced.end()) *old = *fresh;
+  // Of the sectors that were not synced, only those reach the disk for which `arrives` returns true.
+  void Tear(const std::function<bool()>& arrives) {
+    for (size_t at = 0; at < synced.size(); at += kSectorBytes) {
+      if (synced.compare(at, kSectorBytes, written, at, kSectorBytes) != 0 && arrives())
+        synced.replace(at, kSectorBytes, written, at, kSectorBytes);
+    }
     LosePower();
   }
   void Wipe() {

@@ -282,6 +282,10 @@ constexpr RuleScenario kRuleScenarios[] = {
     SCENARIO(kOldTailsAreDetected, OldTailEndsNoTerm),
     SCENARIO(kFirstPieceIsLogged, TailOfAnEarlierListEndsNoTerm),
     SCENARIO(kFirstPieceIsLogged, TailOfAnEarlierTermEndsNoTerm),
+    SCENARIO(kTearIsAnEnd, TailsTornAlikeLeaveALeader),
+    SCENARIO(kTearShowsOldSector, RottenTailEndsNoTerm),
+    SCENARIO(kIdleLogNeedsNoTail, CopyOfAnIdleGroupHasALeader),
+    SCENARIO(kIdleNoteBindsWhenSent, PieceBesideTheIdleNoteIsKept),
     SCENARIO(kAppliedBytesAreSkipped, FormerLeaderNeverGoesBack),
 };
 #undef SCENARIO

@@ -146,6 +146,44 @@ bool TailOfAnEarlierTermEndsNoTerm(LogGroup& group) {
   return YieldsToAnIntactTail(group, [&](ModelTail& tail) { tail.written = old; });
 }
 
+bool TailsTornAlikeLeaveALeader(LogGroup& group) {
+  group.FormWithTails();
+  EXPECT_TRUE(group[0].Offer("answered"));
+  for (GroupMaster& master : group.masters) master.tail.wait = [] { return false; };
+  MetaTxn txn(group[0].store->Latest());
+  txn.Put(Family::kMeta, "torn", std::string(6000, 'x'));
+  EXPECT_TRUE(group[0].process->log().BeginAppend(txn, [] {}));
+  for (GroupMaster& master : group.masters) {
+    master.Kill();
+    master.tail.Tear([sector = 0]() mutable { return ++sector % 3 == 0; });
+    master.tail.wait = nullptr;
+  }
+  group.Start(group[1]);
+  if (!SuccessorHas(group, "answered")) return false;
+  group.Start(group[0]);
+  group.Start(group[2]);
+  return group.AwaitTails() && !group[1].Has("torn");
+}
+
+bool CopyOfAnIdleGroupHasALeader(LogGroup& group) {
+  group.FormWithTails();
+  EXPECT_TRUE(group[0].Offer("answered"));
+  group.RunFor(6'000);
+  std::ranges::for_each(group.masters, &GroupMaster::Kill);
+  group[1].tail.id += 1000;
+  group.Start(group[1]);
+  return SuccessorHas(group, "answered");
+}
+
+// etcd has executed the heartbeat with the note, but the leader has not looked at the reply.
+bool PieceBesideTheIdleNoteIsKept(LogGroup& group) {
+  group.options.idle_ns = group.options.beat_ns;
+  group.FormWithTails();
+  group.clock.Advance(group.options.idle_ns);
+  EXPECT_TRUE(group[0].process->log().ConfirmLeadership().ok());
+  return YieldsToAnIntactTail(group, &ModelTail::Wipe);
+}
+
 // It dies before it learns that etcd has the first of its two pieces.
 bool FormerLeaderNeverGoesBack(LogGroup& group) {
   group.FormWithTails();

@@ -18,6 +18,9 @@ bool RottenTailEndsNoTerm(LogGroup& group);
 bool OldTailEndsNoTerm(LogGroup& group);
 bool TailOfAnEarlierListEndsNoTerm(LogGroup& group);
 bool TailOfAnEarlierTermEndsNoTerm(LogGroup& group);
+bool TailsTornAlikeLeaveALeader(LogGroup& group);
+bool CopyOfAnIdleGroupHasALeader(LogGroup& group);
+bool PieceBesideTheIdleNoteIsKept(LogGroup& group);
 bool FormerLeaderNeverGoesBack(LogGroup& group);
 
 }  // namespace cairn::master

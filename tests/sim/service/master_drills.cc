@@ -17,6 +17,7 @@ void MasterDrills::Run(std::string_view name, uint64_t seed) {
       {"lost replies", &MasterDrills::LoseReplies},   {"no quorum", &MasterDrills::LoseQuorum},
       {"frozen leader", &MasterDrills::FreezeLeader}, {"handover", &MasterDrills::HandOver},
       {"spoilt tail", &MasterDrills::SpoilTail},      {"tail of an earlier list", &MasterDrills::RelistTail},
+      {"torn tails", &MasterDrills::TearTails},
   };
   const Drill* drill =
       name.empty() ? &kDrills[seed % std::size(kDrills)] : std::ranges::find(kDrills, name, &Drill::name);
@@ -132,6 +133,22 @@ void MasterDrills::RelistTail() {
   first.Boot();
   run_(7'000);
   std::ranges::for_each(group_.members(), &ReplicatedMaster::Boot);
+}
+
+// All masters lose power while they write a piece, and the leader stays off.
+void MasterDrills::TearTails() {
+  run_(2'000);
+  ReplicatedMaster& leader = group_.leader();
+  const auto writes = [](const auto& each) { return each->tail().written != each->tail().synced; };
+  for (int ms = 0; ms < 1'000 && !std::ranges::all_of(group_.members(), writes); ++ms) run_(1);
+  const uint64_t epoch = group_.etcd().Head().epoch();
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::LosePower);
+  for (const auto& each : group_.members()) {
+    if (each.get() != &leader) each->Boot();
+  }
+  run_(10'000);
+  Require(group_.etcd().Head().epoch() > epoch, "torn tails leave no leader");
+  leader.Boot();
 }
 
 void MasterDrills::LoseReplies() {

@@ -32,6 +32,7 @@ class MasterDrills {
   void HandOver();
   void SpoilTail();
   void RelistTail();
+  void TearTails();
   void LoseReplies();
   void LoseQuorum();
   void LoseStandby();

@@ -64,6 +64,7 @@ void MasterGroup::ChooseLimits() {
   replication_.keep_for_absent_ns = world_.Between(3, 6) * kNanosPerSecond;
   replication_.compact_ns = 2 * kNanosPerSecond;
   replication_.healthy_ns = 300 * kNanosPerMilli;
+  replication_.idle_ns = 500 * kNanosPerMilli;
 }
 
 std::vector<NodeId> MasterGroup::nodes() const {

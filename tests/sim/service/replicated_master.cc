@@ -162,8 +162,7 @@ void ReplicatedMaster::LosePower() {
   const size_t kept = world_.Chance(500) ? 0 : world_.Random(store_->unsynced() + 1);
   if (kept < store_->unsynced()) world_.Mark("a store lost batches that it had applied");
   store_->LosePower(kept);
-  // Two torn tails beside a wiped disk would rightly need an operator.
-  node_ == kFirstMaster ? tail_.Tear() : tail_.LosePower();
+  tail_.Tear([this] { return world_.Chance(500); });
   world_.Trace(NodeName(node_) + " loses power and keeps batch " + std::to_string(Position().sequence()));
   ++boot_;
 }
