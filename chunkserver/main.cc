@@ -71,6 +71,7 @@ struct Flags {
   bool must_exist = false;
   MountGuard mounts;
   uint64_t quarantine_s = StoreOptions{}.quarantine_seconds;
+  int64_t sync_interval_ms = 1000;
   int64_t hung_disk_s = DiskMonitorOptions{}.hung_after_ms / 1000;
   uint64_t reserve_bytes = 0;
   uint64_t index_cache_bytes = WithinMemory(32 * kMiB, 64);
@@ -131,6 +132,8 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   parser.AddQuantity("--mount-wait-s", f.mounts.wait_s, kSecondsFlag, MountGuard::kWaitHelp, 0, kMillisPerDay);
   parser.AddQuantity("--quarantine-s", f.quarantine_s, kSecondsFlag,
                      "how long replicas that the master does not know stay restorable; 0 also destroys those now in quarantine", 0, 365 * kMillisPerDay);
+  parser.AddQuantity("--sync-interval-ms", f.sync_interval_ms, kMillisecondsFlag,
+                     "a disk that was written to is synced this often; 0: only when a client asks", 0, kMillisPerHour);
   parser.AddQuantity("--hung-disk-s", f.hung_disk_s, kSecondsFlag,
                      "a disk that completes no write for this long is hung; 0: disks are not probed", 0, kMillisPerHour);
   parser.AddQuantity("--reserve-mib", f.reserve_bytes, kMibFlag,
@@ -327,6 +330,7 @@ Status FillOptions(const CLI::App& app, const Flags& flags, ServerOptions* optio
   options->scrubber.pass_interval_ms = flags.scrub_interval_ms;
   options->reclaim.patience_ms = flags.reclaim_patience_s * 1000;
   options->reclaim.defragment_bytes_per_second = flags.defragment_bytes_per_second;
+  options->sync_interval_ms = flags.sync_interval_ms;
   options->monitor.hung_after_ms = flags.hung_disk_s * 1000;
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;

@@ -58,6 +58,7 @@ class ChunkServer::Impl {
 
   Status Start(std::vector<Disk> disks, std::function<void(const Status&)> refused) {
     CAIRN_ASSIGN_OR_RETURN(disks_, DiskSet::Make(std::move(disks), options_.load_progress));
+    disks_->SetSyncInterval(options_.sync_interval_ms);
     const DiskIdentity on_disk = disks_->identity();
     if (on_disk.cluster) disks_->AwaitMaster();  // before anybody can ask; a server that never joined promised nothing
     disks_->CloseEpochsBelow(ClosedEpochsKeeper(disks_->WorkingDirectories()).Get());

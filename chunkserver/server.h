@@ -46,6 +46,7 @@ struct ServerOptions {
   ControlStreamOptions control;  // data_address is filled in
   ReclaimOptions reclaim;
   DiskMonitorOptions monitor;
+  int64_t sync_interval_ms = 0;                         // as in GroupFlusher
   std::optional<uint64_t> disk_drain_bytes_per_second;  // 0: no limit; without one, drains yield to clients
   LoadProgress* load_progress = nullptr;                // is kept up to date during Start; may be null
   std::vector<FlagValue> flags;                         // only to be shown

@@ -25,6 +25,8 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return disk.failure.ok() ? 0.0 : 1.0; });
   gauge("cairn_chunkserver_disk_hung_seconds", "How long a hung disk has not completed a write; 0: it is not hung",
         [](const DiskStatus& disk) { return static_cast<double>(disk.hung_ms) / 1000; });
+  gauge("cairn_chunkserver_disk_sync_lag_seconds", "How long writes stay unsynced on a disk that misses --sync-interval-ms; 0: it keeps it",
+        [](const DiskStatus& disk) { return static_cast<double>(disk.sync_lag_ms) / 1000; });
   gauge("cairn_chunkserver_disk_probe_seconds", "What a small synced write has taken lately",
         [](const DiskStatus& disk) { return static_cast<double>(disk.probe_us) / 1e6; });
   gauge("cairn_chunkserver_disk_quarantined_chunks", "Erased replicas that can still be restored",

@@ -70,6 +70,8 @@ cairn_library(cairn_client_ops
     ops/open_ops.cc
     ops/policy_ops.cc ops/snapshot_call.cc
     ops/read_ops.cc
+    ops/rename_sync.cc
+    ops/rollback_report.cc
     ops/sync_ops.cc
     ops/trash_ops.cc
     ops/write_ops.cc

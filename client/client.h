@@ -75,6 +75,8 @@ struct ClientOptions {
   // Reads prefer chunkservers there. Empty: CAIRN_RACK and CAIRN_ZONE.
   std::string rack = {};
   std::string zone = {};
+  // A file is synced before a rename puts it in the place of another, so that a power cut leaves one of the two.
+  bool rename_sync = true;
 };
 
 class ChangeFeed;    // client/feed/change_feed.h
@@ -157,6 +159,7 @@ struct ClientStats {
   std::shared_ptr<const net::TlsContext> certificate;  // with which to serve these figures over HTTPS
   uint64_t bytes_compressed = 0;         // file data that was sent or received compressed, at its plain size
   uint64_t compression_saved_bytes = 0;  // by how much it shrank
+  uint64_t unsynced_renames = 0;         // replaced a file although their source could not be synced
 };
 
 class Client {
@@ -258,6 +261,9 @@ class Client {
   virtual Status SyncAll() = 0;
   // What anybody has closed or flushed so far is on the disks of all chunkservers that are up, and at the master. Names those that do not say so.
   virtual Status SyncEverything() = 0;
+  // kIoError if a power cut has rolled back this file, or one below this directory, whoever wrote it. Each is reported only once in the
+  // cluster. For a directory it waits while the master is still looking for such files.
+  virtual Status ReportRollbacks(const Caller&, InodeId) { return Status::Ok(); }
 
   // File locks of the whole cluster (client/locks/lock_client.h). BeginLock names a request; RunLock starts it and never waits;
   // `done` is called once, from any thread, and must not block: ok, kWouldBlock, kInterrupted, kDeadlock, ...

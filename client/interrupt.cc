@@ -18,6 +18,7 @@ struct Scope {
 // Scopes nest (a command inside a command); any of them interrupts.
 thread_local std::vector<Scope> scopes;
 thread_local CallScope* current_call = nullptr;
+thread_local uint64_t thread_progress = 0;
 
 constexpr int64_t kShortestWaitMs = 250;
 }  // namespace
@@ -57,6 +58,10 @@ int64_t TimeLeftMs(int64_t timeout_ms) {
 void ChargeFailedWait(int64_t waited_ms) {
   if (current_call != nullptr) current_call->failed_ms_ += std::max<int64_t>(waited_ms, 0);
 }
+
+void NoteThreadProgress() { ++thread_progress; }
+
+uint64_t ThreadProgress() { return thread_progress; }
 
 Status PauseForLock(int attempt) {
   AboutToWait();

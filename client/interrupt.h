@@ -57,6 +57,10 @@ void AboutToWait(Awaited awaited = Awaited::kOtherCall);
 int64_t TimeLeftMs(int64_t timeout_ms);
 void ChargeFailedWait(int64_t waited_ms);
 
+// A long wait of this thread has come closer to its end. An InterruptScope can watch the count.
+void NoteThreadProgress();
+uint64_t ThreadProgress();
+
 // Sleeps before attempt number `attempt` to take a lock, longer each time. Fails with kInterrupted.
 Status PauseForLock(int attempt);
 

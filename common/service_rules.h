@@ -65,6 +65,12 @@ enum class ServiceRule : uint8_t {
   kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)
   kCreditIsCounted,         // quota credit that one writer holds is not granted to another (credit_table.cc)
   kRollBackIsTold,          // a sync fails if a power cut took earlier writes from every replica (loss_detector.cc)
+  // Power cuts.
+  kRenameSyncsSource,   // a file is on disk before it replaces another (rename_sync.cc)
+  kLostEndIsCut,        // writers say what they appended, so that a rollback can cut it off (commit_tracker.cc)
+  kPreallocationStays,  // and what ftruncate added, which stays (commit_tracker.cc)
+  kPowerCutIsRecorded,  // so that files whose writer died with the servers are listed too (power_cut_watch.cc)
+  kRollbackIsAwaited,   // nobody is shown a size that a rollback is about to change (power_cut_watch.cc)
   // Cold data.
   kStripeIsVerified,     // a stripe is decoded and compared before it replaces replicas (cooler.cc)
   kWritersBeatCooling,   // a stripe is discarded if its chunk was written meanwhile (cooler.cc)

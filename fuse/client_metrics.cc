@@ -43,6 +43,8 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_copied_here); });
   total("cairn_mount_relayed_bytes_total", "Sent to one chunkserver, for it to forward to the other replicas",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_relayed); });
+  total("cairn_mount_unsynced_renames_total", "Renames that replaced a file although their source could not be synced",
+        [](const ClientStats& stats) { return static_cast<double>(stats.unsynced_renames); });
   total("cairn_mount_relay_fallbacks_total", "Relayed writes that had to be sent again",
         [](const ClientStats& stats) { return static_cast<double>(stats.relay_fallbacks); });
   total("cairn_mount_compressed_bytes_total", "File data sent or received compressed, at its plain size",

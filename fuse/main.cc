@@ -101,6 +101,7 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   options.override_write_timeout = mount.write_timeout_ms != 0;
   options.hard = mount.hard;
   options.compress = mount.compress;
+  options.rename_sync = mount.rename_sync;
   options.rack = mount.rack;
   options.zone = mount.zone;
   if (!ReadOnly(mount)) options.access_times = mount.access_times;

@@ -112,6 +112,8 @@ std::string MountStatus::Json() const {
   status["compression_saved_bytes"] = stats.compression_saved_bytes;
   status["bytes_relayed"] = stats.bytes_relayed;
   status["relay_fallbacks"] = stats.relay_fallbacks;
+  status["rename_sync"] = options_.rename_sync;
+  status["unsynced_renames"] = stats.unsynced_renames;
   status["servers_down"] = stats.servers_down;
   status["requests_in_progress"] = requests.size();
   status["waiting"] = nlohmann::json::array();

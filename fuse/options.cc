@@ -48,7 +48,7 @@ constexpr auto kAlwaysOn = std::to_array<std::string_view>(
 // Cairn's own, without and with a value.
 constexpr auto kSwitches =
     std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime",
-                                     "compress", "nocompress", "append_guard", "noappend_guard", "remount"});
+                                     "compress", "nocompress", "append_guard", "noappend_guard", "rename_sync", "norename_sync", "remount"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
      "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity", "rack", "zone"});
@@ -206,6 +206,10 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
       options.compress = part == "compress";
       continue;
     }
+    if (part == "rename_sync" || part == "norename_sync") {
+      options.rename_sync = part == "rename_sync";
+      continue;
+    }
     if (part == "append_guard" || part == "noappend_guard") {
       options.append_guard = part == "append_guard";
       continue;
@@ -232,7 +236,7 @@ Status CheckRemountOption(const MountOptions& running, const std::string& word) 
   const auto fixed = [](const MountOptions& o) {
     return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.rack, o.zone, o.cache_names, o.access_times, o.directory_access_times,
                       o.access_times_ms, o.ids.show_uid, o.ids.show_gid, o.hard, o.compress, o.append_guard, o.threads, o.read_ahead_kib,
-                      o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms);
+                      o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms, o.rename_sync);
   };
   // mount(8) repeats the table of mounts, which shows relatime for strictatime too, and allow_other for allow_root.
   if (has(word) || word == "relatime" || (word == "allow_other" && has("allow_root"))) return Status::Ok();
@@ -283,6 +287,7 @@ const char* OptionHelp() {
   compress, nocompress       compress file data on the network, for slow links (nocompress)
   rack=NAME, zone=NAME       where this machine is; reads prefer chunkservers there
   append_guard, noappend_guard   ESTALE for a write that may be an unseen RWF_APPEND over another mount's data (noappend_guard)
+  rename_sync, norename_sync sync a file before it replaces another, so that a power cut leaves one of them (rename_sync)
   remount                    change ro, nosuid, nodev, noexec and sync of the mount that is there
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
   fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)

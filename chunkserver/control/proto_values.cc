@@ -45,6 +45,7 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   to->set_free_bytes(std::max(usage.free_bytes, std::min(usage.free_bytes + usage.reclaimable_bytes, 2 * usage.reserve_bytes)));
   to->set_hung_ms(disk.hung_ms);
   to->set_probe_us(disk.probe_us);
+  to->set_sync_lag_ms(disk.sync_lag_ms);
   to->set_queued_writes(static_cast<uint32_t>(disk.queue.requests));
   to->set_quarantined_chunks(usage.quarantined_chunks);
   to->set_used_bytes(disk.usage.used_bytes);

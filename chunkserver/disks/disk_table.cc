@@ -20,6 +20,7 @@ void DiskTable::Append(Disk disk) {
   slot.status.storage_class = std::move(disk.storage_class);
   slot.in_use = std::move(disk.in_use);
   if (disk.store) slot.open = std::make_shared<OpenDisk>(std::move(disk.store));
+  if (slot.open) slot.open->flusher->SetInterval(sync_interval_ms_);
   count_.store(index + 1, std::memory_order_release);
 }
 
@@ -166,6 +167,7 @@ std::vector<DiskStatus> DiskTable::States() const {
       state.hung_ms = store->hung_ms();
       state.probe_us = store->probe_us();
     }
+    if (const auto open = OpenAt(disk); open && open->flusher) state.sync_lag_ms = open->flusher->LagMs();
   }
   return states;
 }
@@ -312,6 +314,13 @@ Result<uint32_t> DiskTable::DiskForNewChunk(const std::string& storage_class) {
   const MutexLock lock(chosen.mu);
   ++chosen.placed;
   return best->disk;
+}
+
+void DiskTable::SetSyncInterval(int64_t interval_ms) {
+  sync_interval_ms_ = interval_ms;
+  for (size_t disk = 0; disk < count(); ++disk) {
+    if (const auto open = OpenAt(disk)) open->flusher->SetInterval(interval_ms);
+  }
 }
 
 void DiskTable::FlushAll(FlushDone done) {

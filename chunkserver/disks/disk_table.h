@@ -52,6 +52,7 @@ struct DiskStatus {
   uint64_t probe_us = 0;
   DiskQueueDepth queue;
   uint32_t index = 0;
+  uint64_t sync_lag_ms = 0;  // as in SyncLag
 };
 
 using StorePtr = std::shared_ptr<ChunkStore>;
@@ -107,6 +108,8 @@ class DiskTable {
   // for each disk. One that had failed before has nothing left to lose: ok.
   using FlushDone = std::function<void(std::span<const Status>)>;
   void FlushAll(FlushDone done);
+  // As in GroupFlusher, also for disks that come later. Not while one is being added.
+  void SetSyncInterval(int64_t interval_ms);
 
  protected:
   struct OpenDisk {
@@ -160,6 +163,7 @@ class DiskTable {
 
   std::array<std::unique_ptr<Slot>, kMaxDisks> slots_;  // constant below count_
   std::atomic<size_t> count_{0};
+  int64_t sync_interval_ms_ = 0;
 };
 
 }  // namespace cairn::chunkserver

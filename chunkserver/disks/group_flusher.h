@@ -1,7 +1,7 @@
 // Data syncs of one disk with group commit: everybody who asks while a sync is running shares the next one,
-// and nobody who asks is blocked.
+// and nobody who asks is blocked. With an interval it also syncs unasked, which costs an idle store nothing.
 //
-// Thread-safety: Flush may be called from any thread.
+// Thread-safety: any thread.
 #pragma once
 
 #include <condition_variable>
@@ -10,6 +10,7 @@
 #include <thread>
 #include <vector>
 
+#include "chunkserver/disks/sync_lag.h"
 #include "chunkserver/store/chunk_store.h"
 #include "common/status.h"
 
@@ -27,6 +28,9 @@ class GroupFlusher {
   // `done` runs on the flusher's thread once everything applied before this call is on disk, or with the
   // disk's error. The callers bound how many they ask for.
   void Flush(Callback done);
+  // A sync begins at most this long after the last one began; 0: only on request.
+  void SetInterval(int64_t interval_ms);
+  uint64_t LagMs();  // as in SyncLag
 
  private:
   void Run();
@@ -36,6 +40,7 @@ class GroupFlusher {
   std::condition_variable wake_;
   std::vector<Callback> waiting_;  // guarded by mu_
   bool stopping_ = false;          // guarded by mu_
+  SyncLag lag_;                    // guarded by mu_
   std::thread thread_;
 };
 

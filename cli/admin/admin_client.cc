@@ -343,6 +343,10 @@ Result<proto::QuarantineResponse> AdminClient::Quarantine(const proto::Quarantin
       &proto::AdminService::Stub::Quarantine, request);
 }
 
+Result<proto::RollbacksResponse> AdminClient::Rollbacks(const proto::RollbacksRequest& request) {
+  return impl_->CallChecked(&proto::AdminService::Stub::Rollbacks, request);
+}
+
 Result<proto::RestoreChangesResponse> AdminClient::RestoreChanges(const proto::RestoreChangesRequest& request) {
   return impl_->CallChecked<proto::RestoreChangesRequest, proto::RestoreChangesResponse>(
       &proto::AdminService::Stub::RestoreChanges, request);

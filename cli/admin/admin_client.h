@@ -46,6 +46,7 @@ class AdminClient {
   Result<proto::AcceptLossResponse> AcceptLoss(const proto::AcceptLossRequest& request);
   Result<proto::LossesResponse> Losses(const proto::LossesRequest& request);
   Result<proto::QuarantineResponse> Quarantine(const proto::QuarantineRequest& request);
+  Result<proto::RollbacksResponse> Rollbacks(const proto::RollbacksRequest& request);
   Result<proto::RestoreChangesResponse> RestoreChanges(const proto::RestoreChangesRequest& request);
   Result<proto::FeatureLevelResponse> FeatureLevel(const proto::FeatureLevelRequest& request);
   Result<proto::BackupResponse> Backup(const proto::BackupRequest& request);

@@ -11,6 +11,7 @@
 
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
+#include "cli/admin/rolled_back_files.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/format.h"
@@ -40,6 +41,7 @@ struct Pass {
   uint64_t not_repaired = 0;
   uint64_t replicas = 0;
   std::vector<std::string> not_checked;  // replicas of these servers
+  RolledBackFiles rolled_back;           // a warning, and no problem: nothing can repair them
   nlohmann::json list = nlohmann::json::array();
 };
 
@@ -163,7 +165,7 @@ Status CheckPolicies(Context& context, AdminClient& admin, uint64_t inode, Pass*
 void Summarize(Context& context, const FsckOptions& options, const Pass& pass, uint64_t repaired, const nlohmann::json& list) {
   if (context.json) {
     nlohmann::json result{{"inodes_checked", pass.inodes}, {"chunks_checked", pass.chunks}, {"replicas_checked", pass.replicas},
-                          {"replicas_not_checked", pass.not_checked}, {"problems", list}};
+                          {"replicas_not_checked", pass.not_checked}, {"problems", list}, {"rolled_back", pass.rolled_back.Json()}};
     if (options.repair) result[options.yes ? "repaired" : "repairable"] = options.yes ? repaired : pass.repaired;
     *context.out << JsonText(result) << std::endl;
     return;
@@ -174,7 +176,7 @@ void Summarize(Context& context, const FsckOptions& options, const Pass& pass, u
   if (options.repair && !options.yes && pass.problems > 0)
     text += fmt::format(", {} of them repairable. Nothing was changed: --repair --yes repairs", pass.repaired);
   for (const std::string& why : pass.not_checked) *context.out << "not compared: " << why << "\n";
-  *context.out << text << std::endl;
+  *context.out << pass.rolled_back.Text() << text << std::endl;
 }
 
 Status Fsck(Context& context, const FsckOptions& options) {
@@ -218,6 +220,7 @@ Status Fsck(Context& context, const FsckOptions& options) {
     CAIRN_RETURN_IF_ERROR(CheckPolicies(context, admin, request.inode(), &pass));
     for (auto& problem : pass.list) list.push_back(std::move(problem));
   }
+  CAIRN_ASSIGN_OR_RETURN(pass.rolled_back, RolledBackFiles::Fetch(context, {options.path}, RolledBackFiles::Action::kListIfKept, request.inode()));
   FsckOptions shown = options;
   shown.path = location.path;
   Summarize(context, shown, pass, repaired, list);

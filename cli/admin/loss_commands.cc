@@ -1,4 +1,4 @@
-// loss list, loss accept.
+// loss list, loss accept, loss dismiss.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -11,6 +11,7 @@
 #include "cli/admin/admin_client.h"
 #include "cli/admin/progress_lines.h"
 #include "cli/admin/recovery_commands.h"
+#include "cli/admin/rolled_back_files.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
@@ -29,6 +30,7 @@ struct LossSelection {
   bool all = false;
   std::string reason;
   bool yes = false;
+  bool rolled_back = false;
 };
 
 struct FoundLosses {
@@ -90,18 +92,65 @@ std::string LossesText(const std::vector<proto::LostRange>& ranges) {
                     files.size(), chunks.size(), HumanBytes(bytes));
 }
 
+Status ListRolledBack(Context& context, const LossSelection& options) {
+  CAIRN_ASSIGN_OR_RETURN(const auto found,
+                         RolledBackFiles::Fetch(context, options.paths, RolledBackFiles::Action::kList));
+  if (context.json) {
+    *context.out << JsonText({{"rolled_back", found.Json()}, {"searching", found.searching}}) << std::endl;
+  } else {
+    const std::string text = found.Text();
+    *context.out << (text.empty() ? "No file is listed as rolled back\n" : text) << std::flush;
+  }
+  if (!found.files.empty() || found.searching) context.exit_code = kExitMismatch;
+  return Status::Ok();
+}
+
+// Scripts pass the array to `loss accept` and act on the exit code, so rolled-back files are in neither.
 Status ListLosses(Context& context, const LossSelection& options) {
+  if (options.rolled_back) return ListRolledBack(context, options);
   CAIRN_ASSIGN_OR_RETURN(const auto found, FindLosses(context, options.paths));
   nlohmann::json list = nlohmann::json::array();
   for (const proto::LostRange& range : found.ranges) list.push_back(ToJson(range));
-  *context.out << (context.json ? JsonText(list) : LossesText(found.ranges)) << std::endl;
+  CAIRN_ASSIGN_OR_RETURN(
+      const auto rolled_back,
+      RolledBackFiles::Fetch(context, options.paths, RolledBackFiles::Action::kListIfKept));
+  if (context.json) {
+    *context.out << JsonText(list) << std::endl;
+    if (!rolled_back.files.empty())
+      *context.err << "cairn: warning: a power cut has rolled files back; add --rolled-back to list them"
+                   << std::endl;
+  } else if (found.ranges.empty()) {
+    *context.out << (rolled_back.files.empty() ? LossesText({}) + "\n" : "") << rolled_back.Text()
+                 << std::flush;
+  } else {
+    *context.out << LossesText(found.ranges) << (rolled_back.files.empty() ? "\n" : "\n\n")
+                 << rolled_back.Text() << std::flush;
+  }
   if (!found.ranges.empty()) context.exit_code = kExitMismatch;
   return Status::Ok();
 }
 
+Status CheckLossSelection(const LossSelection& options) {
+  if (options.all == options.paths.empty()) return Status::Ok();
+  return {StatusCode::kInvalidArgument, "name the files or directories, or give --all, but not both"};
+}
+
+Status DismissRolledBack(Context& context, const LossSelection& options) {
+  CAIRN_RETURN_IF_ERROR(CheckLossSelection(options));
+  CAIRN_ASSIGN_OR_RETURN(const auto gone,
+                         RolledBackFiles::Fetch(context, options.paths, RolledBackFiles::Action::kDismiss));
+  if (context.json) {
+    *context.out << JsonText({{"dismissed", gone.Json()}, {"searching", gone.searching}}) << std::endl;
+  } else {
+    *context.out << fmt::format("{} file{} taken off the list\n", gone.files.size(),
+                                gone.files.size() == 1 ? "" : "s")
+                 << RolledBackFiles{.searching = gone.searching}.Text() << std::flush;
+  }
+  return Status::Ok();
+}
+
 Status AcceptLosses(Context& context, const LossSelection& options) {
-  if (options.all != options.paths.empty())
-    return {StatusCode::kInvalidArgument, "name the files or directories, or give --all, but not both"};
+  CAIRN_RETURN_IF_ERROR(CheckLossSelection(options));
   if (options.reason.empty()) return {StatusCode::kInvalidArgument, "--reason must not be empty"};
   CAIRN_ASSIGN_OR_RETURN(auto found, FindLosses(context, options.paths));
   if (!options.yes && !found.ranges.empty()) {
@@ -148,10 +197,15 @@ Status AcceptLosses(Context& context, const LossSelection& options) {
 }  // namespace
 
 void RegisterLossCommands(CLI::App& app, Context& context) {
-  CLI::App* loss = app.add_subcommand("loss", "Files with data that repair cannot bring back");
+  CLI::App* loss =
+      app.add_subcommand("loss", "Files with data that repair cannot bring back, or that a power cut took");
   loss->require_subcommand(1);
   auto options = std::make_shared<LossSelection>();
-  CLI::App* list = loss->add_subcommand("list", "The files and byte ranges; exits with 6 if there are any");
+  CLI::App* list =
+      loss->add_subcommand("list", "The files and byte ranges; exits with 6 if some cannot be repaired");
+  list->add_flag(
+      "--rolled-back", options->rolled_back,
+      "Only the files that lost unsynced writes in a power cut; exits with 6 unless there are none");
   list->callback([&context, options] { context.Report(ListLosses(context, *options)); });
   CLI::App* accept = loss->add_subcommand(
       "accept", "Give those ranges up and keep the rest of each file; audited, not undoable");
@@ -159,7 +213,11 @@ void RegisterLossCommands(CLI::App& app, Context& context) {
   accept->add_option("--reason", options->reason, "Why; kept in the event log")->required();
   accept->add_flag("--yes", options->yes, "Do not ask");
   accept->callback([&context, options] { context.Report(AcceptLosses(context, *options)); });
-  for (CLI::App* command : {list, accept}) {
+  CLI::App* dismiss =
+      loss->add_subcommand("dismiss", "Take rolled-back files off the list; they stay as they are");
+  dismiss->add_flag("--all", options->all, "Every file of the cluster");
+  dismiss->callback([&context, options] { context.Report(DismissRolledBack(context, *options)); });
+  for (CLI::App* command : {list, accept, dismiss}) {
     command->add_option("paths", options->paths,
                         "Files or directories: /PATH, cairn://HOST/PATH, or below a mount");
     command->add_flag("--json", context.json, "For programs");

@@ -119,14 +119,16 @@ void RegisterChangeCommands(CLI::App& app, Context& context) {
     ForEachPath(context, "sync", *sync_paths, [](const ClusterPath& where) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
       if (entry.attr.type == FileType::kDirectory) {
-        return where.client->SyncEverything().WithContext(where.path);
+        CAIRN_RETURN_IF_ERROR(where.client->SyncEverything().WithContext(where.path));
+        return where.client->ReportRollbacks(where.caller, entry.attr.inode);
       }
       if (entry.attr.type != FileType::kRegular) return where.client->FsyncInode(entry.attr.inode).WithContext(where.path);
       auto handle = where.client->Open(where.caller, entry.attr.inode, {.read = false});
       if (!handle.ok()) return handle.status().WithContext(where.path);
       const Status synced = where.client->Fsync(*handle, false);
       const Status closed = where.client->Close(*handle);
-      return (synced.ok() ? closed : synced).WithContext(where.path);
+      CAIRN_RETURN_IF_ERROR((synced.ok() ? closed : synced).WithContext(where.path));
+      return where.client->ReportRollbacks(where.caller, entry.attr.inode);
     });
   });
 }

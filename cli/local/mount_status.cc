@@ -41,6 +41,8 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
   }
   if (const auto relayed = mount.value("bytes_relayed", uint64_t{0}); relayed != 0)
     out << fmt::format("  {} written through relays, {} writes sent again\n", HumanBytes(relayed), mount.value("relay_fallbacks", uint64_t{0}));
+  if (const auto renames = mount.value("unsynced_renames", uint64_t{0}); renames != 0)
+    out << fmt::format("  renames that replaced a file without a sync: {}; the mount's log names them\n", renames);
   for (const auto& server : mount["servers_down"]) out << "  " << EscapeLine(server.get<std::string>()) << " is down\n";
   for (const auto& request : mount["waiting"]) {
     if (request["ms"].get<int64_t>() < 1'000) continue;

@@ -248,6 +248,10 @@ class FileDataHandle final : public FileData {
     const FileLock lock(file_->monitor);
     return file_->pipeline.syncer().FlushDurable();
   }
+  void StartSync() override {
+    const FileLock lock(file_->monitor);
+    file_->pipeline.syncer().StartSync();
+  }
   PendingCommit TakeCommit() override {
     const FileLock lock(file_->monitor);
     return file_->pipeline.commits().Take();

@@ -144,6 +144,8 @@ class FileData {
   }
   // On W replicas, on disk, every chunk up to what was written. The stamps reached are part of the next commit.
   virtual Status FlushDurable() = 0;
+  // Asks the replicas to sync what was flushed. Nobody hears of the outcome.
+  virtual void StartSync() {}
   // The commit that the master must apply (size, times, durable stamps, seals so far); taken once, put back
   // with Restore.
   virtual PendingCommit TakeCommit() = 0;

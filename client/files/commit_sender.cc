@@ -90,6 +90,12 @@ void CommitSender::Send(std::vector<CommitItem>& items) {
   CommitAnswered(session_->Call(CommitRequest(items), {.raw = true}), items);
 }
 
+void CommitSender::SendDuring(std::vector<CommitItem>& items, const std::function<void()>& meanwhile) {
+  const Result<Session::Ticket> ticket = session_->Begin(CommitRequest(items), {.raw = true});
+  meanwhile();
+  CommitAnswered(ticket.ok() ? session_->Wait(*ticket) : ticket.status(), items);
+}
+
 void CommitSender::SendInBackground(std::vector<CommitItem>& items) {
   const int64_t timeout_ms = std::min(kCommitTimeoutMs, request_timeout_ms_);
   CommitAnswered(session_->Call(CommitRequest(items), {.timeout_ms = timeout_ms, .raw = true}), items);

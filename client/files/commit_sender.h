@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "client/cache/lease_cache.h"
@@ -42,6 +43,8 @@ class CommitSender {
   void Restore(OpenFile& file, PendingCommit commit);
   // Sends the commits in one request; sets each item's result.
   void Send(std::vector<CommitItem>& items);
+  // The same, and runs `meanwhile` while the master is at work.
+  void SendDuring(std::vector<CommitItem>& items, const std::function<void()>& meanwhile);
   // The same for work that is repeated later: gives up early, so that the files are free again.
   void SendInBackground(std::vector<CommitItem>& items);
   // As Send, and waits for the master's disk.

@@ -122,6 +122,7 @@ struct OpenFile {
   std::atomic<uint64_t> attribute_losses{0};  // how often those were lost; each handle is told once
   std::atomic<uint64_t> master_losses{0};  // of commands, while it had unsynced data; likewise, by a sync
   std::atomic<bool> write_failure_told{false};  // to some handle, since the last accepted write
+  std::atomic<bool> emptied{false};  // its content was truncated away, and no close has started a sync since
   // When the flush for a recall last made progress, which extends the waits at the gate.
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
   FileAppendState appends CAIRN_GUARDED_BY(mu);

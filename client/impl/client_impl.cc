@@ -107,7 +107,9 @@ ClientImpl::ClientImpl(ClientParts parts)
       removed_(parts.listener),
       attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
       lookups_(&session_, &cache_, &master_, &attributes_),
-      names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_),
+      rename_sync_({&written_, &files_, &holds_, &gate_, &commits_, &lowering_, &lookups_,
+                    parts.options.rename_sync && parts.service_rules.Hold(ServiceRule::kRenameSyncsSource)}),
+      names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_, &rename_sync_),
       xattrs_(&cache_, &master_, &gate_, &commits_),
       pacer_(&session_, &cache_, &handles_, parts.clock),
       reads_(&session_, &cache_, &handles_, &gate_, &access_times_, &lowering_, parts.files_ahead),
@@ -172,6 +174,7 @@ ClientStats ClientImpl::Stats() {
   stats.cluster_id = session_.cluster_id();
   stats.master_requests = session_.requests();
   stats.lease_recalls = recalls_.count();
+  stats.unsynced_renames = rename_sync_.unsynced();
   stats.leases = cache_.leases();
   stats.locks_decided_here = locks_.decided_here();
   locks_.Count(&stats.locks_held, &stats.locks_waiting);

@@ -59,6 +59,8 @@
 #include "client/ops/policy_ops.h"
 #include "client/ops/read_ops.h"
 #include "client/ops/removed_inodes.h"
+#include "client/ops/rename_sync.h"
+#include "client/ops/rollback_report.h"
 #include "client/ops/snapshot_call.h"
 #include "client/ops/sync_ops.h"
 #include "client/ops/trash_ops.h"
@@ -232,6 +234,9 @@ class ClientImpl final : public Client {
   Status Close(Handle handle) override { return opens_.Close(handle); }
   Status SyncAll() override;
   Status SyncEverything() override;
+  Status ReportRollbacks(const Caller& caller, InodeId inode) override {
+    return ReportRollbacksBelow(master_, caller, inode);
+  }
 
   uint64_t BeginLock(const LockRequest& request, LockDone done) override {
     return lock_ops_.BeginLock(request, std::move(done));
@@ -310,6 +315,7 @@ class ClientImpl final : public Client {
   RemovedInodes removed_;
   AttributeReader attributes_;
   LookupOps lookups_;
+  RenameSync rename_sync_;
   NamespaceOps names_;
   XattrOps xattrs_;
   BandwidthPacer pacer_;

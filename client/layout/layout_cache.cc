@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/interrupt.h"
+
 namespace cairn::client {
 namespace {
 
@@ -49,6 +51,7 @@ Status LayoutCache::LoadExisting(uint64_t first, uint64_t last) {
   if (last - first < kLayoutBatch) return Load(first, last);
   while (first <= last) {
     CAIRN_ASSIGN_OR_RETURN(first, LoadPage(first, last));
+    NoteThreadProgress();
   }
   return Status::Ok();
 }

@@ -17,14 +17,15 @@ constexpr int kRemovalAttempts = 8;
 
 NamespaceOps::NamespaceOps(LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
                            OpenFileTable* files, AttributeReader* attributes, LookupOps* lookups,
-                           RemovedInodes* removed)
+                           RemovedInodes* removed, RenameSync* rename_sync)
     : cache_(cache),
       master_(master),
       written_(written),
       files_(files),
       attributes_(attributes),
       lookups_(lookups),
-      removed_(removed) {}
+      removed_(removed),
+      rename_sync_(rename_sync) {}
 
 Result<Entry> NamespaceOps::Mkdir(const Caller& caller, InodeId parent, const std::string& name,
                                   uint32_t mode) {
@@ -69,7 +70,7 @@ Result<Entry> NamespaceOps::Link(const Caller& caller, InodeId inode, InodeId ne
 }
 
 Status NamespaceOps::Unlink(const Caller& caller, InodeId parent, const std::string& name) {
-  return RemoveName(caller, parent, name, /*mostly_new=*/false,
+  return RemoveName(caller, parent, name, /*before_replacing=*/nullptr,
                     [&](InodeId checked, bool open_here) {
                       proto::Request request;
                       proto::UnlinkOp* op = request.mutable_unlink();
@@ -107,9 +108,21 @@ Status NamespaceOps::Rename(const Caller& caller, InodeId parent, const std::str
     op->set_target_checked_inode(replaced.value());
     return whole;
   };
-  const bool replaces = (flags & (RENAME_NOREPLACE | RENAME_EXCHANGE)) == 0;
-  if (!replaces) return master_->CallAs(caller, request(InodeId(), false)).status();
-  return RemoveName(caller, new_parent, new_name, /*mostly_new=*/true, request).status();
+  Status synced;
+  const auto sync = [&](InodeId directory, const std::string& source) {
+    if (synced.ok()) synced = rename_sync_->SyncSource(caller, directory, source);
+    return synced.code() == StatusCode::kInterrupted ? synced : Status::Ok();
+  };
+  if ((flags & RENAME_EXCHANGE) != 0) {
+    CAIRN_RETURN_IF_ERROR(sync(parent, name));
+    CAIRN_RETURN_IF_ERROR(sync(new_parent, new_name));
+  }
+  const auto sync_source = [&] { return sync(parent, name); };
+  const Result<proto::Reply> reply = (flags & (RENAME_NOREPLACE | RENAME_EXCHANGE)) == 0
+                                         ? RemoveName(caller, new_parent, new_name, sync_source, request)
+                                         : master_->CallAs(caller, request(InodeId(), false));
+  if (reply.ok() && !synced.ok()) rename_sync_->CountUnsynced(new_name, synced);
+  return reply.status();
 }
 
 Result<Entry> NamespaceOps::MakeEntry(const Caller& caller, proto::Request request, InodeId parent,
@@ -124,7 +137,8 @@ Result<Entry> NamespaceOps::MakeEntry(const Caller& caller, proto::Request reque
 }
 
 Result<proto::Reply> NamespaceOps::RemoveName(const Caller& caller, InodeId parent, const std::string& name,
-                                              bool mostly_new, const RemovalRequest& request) {
+                                              const std::function<Status()>& before_replacing,
+                                              const RemovalRequest& request) {
   for (int attempt = 1;; ++attempt) {
     // Whether the file is open here decides if its chunks survive. So the master is told which file that was
     // found out of: others may have put another one under the name.
@@ -133,10 +147,13 @@ Result<proto::Reply> NamespaceOps::RemoveName(const Caller& caller, InodeId pare
         attempt == 1 ? cache_->FindName(parent, name, &child) : LeaseCache::Name::kUnknown;
     // Worth the round trip, which callers that looked it up do not pay. What something is renamed to is
     // mostly a new name.
-    if (known == LeaseCache::Name::kUnknown && (attempt > 1 || !mostly_new)) {
+    if (known == LeaseCache::Name::kUnknown && (attempt > 1 || !before_replacing)) {
       const auto found = lookups_->Lookup(caller, parent, name);
       child = found.ok() ? found->attr.inode : InodeId(kNoInode);
     }
+    // If the name exists after all, the master refuses the first attempt.
+    if (before_replacing && (child != InodeId(kNoInode) || attempt > 1))
+      CAIRN_RETURN_IF_ERROR(before_replacing());
     // The master's reply lacks what was written here and is not committed yet.
     const Attributes cached = caller.from_kernel ? attributes_->EntryOf(child, nullptr).attr : Attributes();
     std::string target;  // for descriptors that were opened with O_PATH

@@ -15,13 +15,15 @@
 #include "client/ops/attribute_reader.h"
 #include "client/ops/lookup_ops.h"
 #include "client/ops/removed_inodes.h"
+#include "client/ops/rename_sync.h"
 
 namespace cairn::client {
 
 class NamespaceOps {
  public:
   NamespaceOps(LeaseCache* cache, MasterCalls* master, WrittenFileSet* written, OpenFileTable* files,
-               AttributeReader* attributes, LookupOps* lookups, RemovedInodes* removed);
+               AttributeReader* attributes, LookupOps* lookups, RemovedInodes* removed,
+               RenameSync* rename_sync);
 
   // As in Client.
   Result<Entry> Mkdir(const Caller& caller, InodeId parent, const std::string& name, uint32_t mode);
@@ -41,9 +43,10 @@ class NamespaceOps {
   Result<Entry> MakeEntry(const Caller& caller, proto::Request request, InodeId parent,
                           const std::string& name);
   // Asks the master for what takes `name` away from a file; `request` makes it for the inode that the name
-  // leads to.
+  // leads to. A rename gives `before_replacing`, which runs if the name exists.
   Result<proto::Reply> RemoveName(const Caller& caller, InodeId parent, const std::string& name,
-                                  bool mostly_new, const RemovalRequest& request);
+                                  const std::function<Status()>& before_replacing,
+                                  const RemovalRequest& request);
   void NameRemoved(const proto::RemoveResult& result, const Attributes& cached, const std::string& target);
 
   LeaseCache* const cache_;
@@ -53,6 +56,7 @@ class NamespaceOps {
   AttributeReader* const attributes_;
   LookupOps* const lookups_;
   RemovedInodes* const removed_;
+  RenameSync* const rename_sync_;
 };
 
 }  // namespace cairn::client

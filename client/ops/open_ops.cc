@@ -173,6 +173,9 @@ Status OpenOps::Close(Handle handle) {
   Status status;
   if (open->flags.write) {  // also when the last name is gone: another mount may have the file open
     if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = writes_->FlushFile(open->file);
+    // The old content is gone already, so the new one should not wait for the periodic sync.
+    if (status.ok() && open->file->data->Size() != 0 && open->file->emptied.exchange(false))
+      open->file->data->StartSync();
     if (status.ok()) status = writes_->AwaitVerdict(*open->file);
     const Status pending = handles_->TakeError(*open);
     if (!pending.ok()) status = pending;

@@ -217,6 +217,10 @@ Status WriteOps::CheckQuota(Handle number, uint64_t offset, uint64_t length) {
 
 Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_t size, bool open_for_write,
                               bool only_grow) {
+  if (size == 0 && !only_grow) {
+    const auto view = cache_->Peek(file->inode);
+    if (!view || view->attr.size != 0 || file->data->Size() != 0) file->emptied = true;
+  }
   Status status;
   for (Attempts attempts; lowering_->Again(file, &attempts);) {
     bool truncate_with_lease = false;

@@ -196,6 +196,8 @@ void FillCommit(const PendingCommit& commit, proto::InodeCommit* out) {
   out->mutable_writers()->Assign(commit.writers.begin(), commit.writers.end());
   out->mutable_overwritten()->set_begin(commit.overwritten_begin);
   out->mutable_overwritten()->set_end(commit.overwritten_end);
+  if (commit.preallocated_bytes) out->set_preallocated_bytes(*commit.preallocated_bytes);
+  out->set_rewritten_bytes(commit.rewritten_bytes);
   if (ctime) *out->mutable_ctime() = ToProto(*ctime);
   for (const SealedChunk& seal : commit.seals) {
     proto::ChunkSeal* item = out->add_seals();

@@ -235,7 +235,7 @@ class CommitAttempt {
     if (step.kind == StepKind::kAdvance || step.kind == StepKind::kTrim)
       return ports_.prepare_queue_step(client_, caller_, step);
     if (GivesNewName(step)) {
-      CAIRN_RETURN_IF_ERROR(SyncTree(client_, caller_, step.path));
+      CAIRN_RETURN_IF_ERROR(SyncTreeToPublish(client_, caller_, step.path));
       if (!AnyBefore(index, MayRedirect, step.path)) return Status::Ok();
       return std::exchange(disks_synced_, true) ? Status::Ok() : client_.SyncEverything();
     }

@@ -13,6 +13,8 @@ Status SyncOneFile(Client& client, const Caller& caller, InodeId inode);
 
 // Follows no symbolic link at the end. A path that leads nowhere is no error.
 Status SyncTree(Client& client, const Caller& caller, const std::string& path);
+// The same, but fails once if a power cut has rolled back some of its files (Client::ReportRollbacks).
+Status SyncTreeToPublish(Client& client, const Caller& caller, const std::string& path);
 
 // Whether a failure to resolve a path is a fact about that path, rather than trouble with the cluster.
 bool IsPathError(StatusCode code);

@@ -5,8 +5,8 @@
 namespace cairn::client {
 
 CommitTracker::CommitTracker(FileShape& shape, const LeaseState& lease, const LayoutCache& layout,
-                             ChunkTable& chunks)
-    : shape_(shape), lease_(lease), layout_(layout), chunks_(chunks) {}
+                             ChunkTable& chunks, ServiceRules rules)
+    : shape_(shape), lease_(lease), layout_(layout), chunks_(chunks), rules_(rules) {}
 
 void CommitTracker::Reset() {
   SetRecordedSize(shape_.size());
@@ -20,6 +20,8 @@ void CommitTracker::SetRecordedSize(uint64_t size) {
   shape_.set_size(size);
   confirmed_size_ = size;
   reported_size_ = size;
+  preallocated_bytes_ = 0;
+  rewritten_bytes_ = std::min(rewritten_bytes_, size);
 }
 
 void CommitTracker::SetMtime(TimeSpec now) {
@@ -31,6 +33,15 @@ void CommitTracker::NoteWrite(uint64_t offset, uint64_t length) {
   if (offset >= shape_.size()) return;
   overwritten_begin_ = overwritten_end_ == 0 ? offset : std::min(overwritten_begin_, offset);
   overwritten_end_ = std::max(overwritten_end_, offset + std::min(length, shape_.size() - offset));
+}
+
+void CommitTracker::NotePlacedWrite(uint64_t offset, uint64_t length) {
+  if (offset <= rewritten_bytes_) rewritten_bytes_ = std::max(rewritten_bytes_, offset + length);
+  NoteWrite(offset, length);
+}
+
+void CommitTracker::NotePreallocated(uint64_t size) {
+  if (rules_.Hold(ServiceRule::kPreallocationStays)) preallocated_bytes_ = size;
 }
 
 void CommitTracker::DiscardAttributes() {
@@ -60,6 +71,9 @@ PendingCommit CommitTracker::Take() {
   if (std::exchange(mtime_changed_, false)) commit.mtime = mtime_;
   commit.overwritten_begin = overwritten_begin_;
   commit.overwritten_end = overwritten_end_;
+  commit.preallocated_bytes = preallocated_bytes_;
+  if (!rules_.Hold(ServiceRule::kLostEndIsCut)) commit.preallocated_bytes.reset();
+  if (clean) commit.rewritten_bytes = rewritten_bytes_;
   return commit;
 }
 

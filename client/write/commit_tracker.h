@@ -16,12 +16,14 @@
 #include "client/layout/lease_state.h"
 #include "client/write/chunk_table.h"
 #include "client/write/pending_commit.h"
+#include "common/service_rules.h"
 
 namespace cairn::client {
 
 class CommitTracker {
  public:
-  CommitTracker(FileShape& shape, const LeaseState& lease, const LayoutCache& layout, ChunkTable& chunks);
+  CommitTracker(FileShape& shape, const LeaseState& lease, const LayoutCache& layout, ChunkTable& chunks,
+                ServiceRules rules);
 
   void Reset() CAIRN_REQUIRES(FileRole::kLock);
   // The file has this size, and the master knows it.
@@ -33,7 +35,14 @@ class CommitTracker {
   void SetMtime(TimeSpec now) CAIRN_REQUIRES(FileRole::kLock);
   // Before the file grows by it.
   void NoteWrite(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
-  void ForgetOverwrites() CAIRN_REQUIRES(FileRole::kLock) { overwritten_begin_ = overwritten_end_ = 0; }
+  // The same for a write at an offset that the program chose, which may be part of a rewrite.
+  void NotePlacedWrite(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
+  // The file has grown to `size` without data.
+  void NotePreallocated(uint64_t size) CAIRN_REQUIRES(FileRole::kLock);
+  // A new lease begins.
+  void ForgetWrites() CAIRN_REQUIRES(FileRole::kLock) {
+    overwritten_begin_ = overwritten_end_ = rewritten_bytes_ = 0;
+  }
   TimeSpec mtime() const CAIRN_REQUIRES(FileRole::kLock) { return mtime_; }
   void DiscardAttributes() CAIRN_REQUIRES(FileRole::kLock);
   void AddSeal(SealedChunk seal) CAIRN_REQUIRES(FileRole::kLock) {
@@ -57,6 +66,7 @@ class CommitTracker {
   const LeaseState& lease_;
   const LayoutCache& layout_;
   ChunkTable& chunks_;
+  const ServiceRules rules_;
 
   uint64_t confirmed_size_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   std::optional<uint64_t> reported_size_ CAIRN_GUARDED_BY(FileRole::kLock);  // what the master knows
@@ -64,6 +74,8 @@ class CommitTracker {
   bool mtime_changed_ CAIRN_GUARDED_BY(FileRole::kLock) = false;
   uint64_t overwritten_begin_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   uint64_t overwritten_end_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+  uint64_t preallocated_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
+  uint64_t rewritten_bytes_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
   PendingCommit commit_ CAIRN_GUARDED_BY(FileRole::kLock);  // seals
   std::map<ChunkId, Stamp> durable_ CAIRN_GUARDED_BY(FileRole::kLock);
 };

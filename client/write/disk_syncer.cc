@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "client/interrupt.h"
 #include "common/wire/messages.h"
 
 namespace cairn::client {
@@ -127,6 +128,7 @@ bool DiskSyncer::Finished(uint64_t index, Sync& sync) {
   if (chunk == nullptr) return true;  // truncated away
   if (!Durable(*chunk, sync)) return false;
   chunk->sealed_durable = true;
+  NoteThreadProgress();
   sync.progress_ns = monitor_.Now();
   return true;
 }
@@ -137,11 +139,9 @@ bool DiskSyncer::AllFinished(Sync& sync) {
   return sync.pending.empty();
 }
 
-void DiskSyncer::SendFlushes(Sync& sync) {
-  const auto round = sync.round = std::make_shared<FlushRound>();
-  round->targets = sync.targets;
+std::vector<DiskSyncer::Flush> DiskSyncer::FlushesFor(const std::vector<uint64_t>& indexes) {
   std::map<ServerId, std::vector<ChunkId>> by_server;
-  for (const uint64_t index : sync.pending) {
+  for (const uint64_t index : indexes) {
     const ChunkState* chunk = chunks_.Find(index);
     if (chunk == nullptr) continue;
     const bool open = IsBegun(*chunk);
@@ -153,21 +153,44 @@ void DiskSyncer::SendFlushes(Sync& sync) {
       by_server[server].push_back(chunk->place.chunk);
     }
   }
-  for (auto& [server, ids] : by_server) {
-    for (size_t at = 0; at < ids.size(); at += wire::kMaxBatchItems) {
-      const size_t n = std::min<size_t>(wire::kMaxBatchItems, ids.size() - at);
-      wire::FlushRequest request;
-      request.chunks.assign(ids.begin() + static_cast<ptrdiff_t>(at),
-                            ids.begin() + static_cast<ptrdiff_t>(at + n));
-      caller_.Call(server, MessageType::kFlush, net::SharedBytes::Own(wire::Encode(request)), {},
-                   SyncWatch::kTimeoutsPerSync * options_.laggard_timeout_ms,
-                   [self = monitor_.Pin(this), round, server = server, sent = request.chunks](
-                       const Status& transport, std::span<const std::byte> meta, const net::SharedBytes&) {
-                     self->OnFlushReply(round, server, sent, transport, meta);
-                   });
+  std::vector<Flush> flushes;
+  for (const auto& [server, ids] : by_server) {
+    for (size_t at = 0; at < ids.size(); ++at) {
+      if (at % wire::kMaxBatchItems == 0) flushes.push_back({server, {}});
+      flushes.back().chunks.push_back(ids[at]);
     }
-    const size_t requests = (ids.size() + wire::kMaxBatchItems - 1) / wire::kMaxBatchItems;
-    round->unanswered.insert({server, {requests, SyncWatch(server, monitor_.Now(), PatienceMs(options_))}});
+  }
+  return flushes;
+}
+
+void DiskSyncer::Send(const Flush& flush, Transport::Callback done) const {
+  wire::FlushRequest request;
+  request.chunks.assign(flush.chunks.begin(), flush.chunks.end());
+  caller_.Call(flush.server, MessageType::kFlush, net::SharedBytes::Own(wire::Encode(request)), {},
+               SyncWatch::kTimeoutsPerSync * options_.laggard_timeout_ms, std::move(done));
+}
+
+void DiskSyncer::StartSync() {
+  std::vector<uint64_t> indexes;
+  for (const uint64_t index : chunks_.unsynced()) {
+    const ChunkState& chunk = chunks_.at(index);
+    if (IsBegun(chunk) ? chunk.writer->durable_seq() < chunk.writer->last_seq() : !chunk.held_durably())
+      indexes.push_back(index);
+  }
+  for (const Flush& flush : FlushesFor(indexes))
+    Send(flush, [](const Status&, std::span<const std::byte>, const net::SharedBytes&) {});
+}
+
+void DiskSyncer::SendFlushes(Sync& sync) {
+  const auto round = sync.round = std::make_shared<FlushRound>();
+  round->targets = sync.targets;
+  for (const Flush& flush : FlushesFor(sync.pending)) {
+    Send(flush, [self = monitor_.Pin(this), round, flush](
+                    const Status& transport, std::span<const std::byte> meta, const net::SharedBytes&) {
+      self->OnFlushReply(round, flush.server, flush.chunks, transport, meta);
+    });
+    const SyncWatch watch(flush.server, monitor_.Now(), PatienceMs(options_));
+    ++round->unanswered.insert({flush.server, {0, watch}}).first->second.requests;
   }
 }
 

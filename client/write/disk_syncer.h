@@ -34,11 +34,16 @@ class DiskSyncer {
              const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks,
              CommitTracker& commits, Membership& membership, Flusher& flusher, StallClock& stalls);
 
-  // See FileData::FlushDurable.
+  // See FileData.
   Status FlushDurable() CAIRN_REQUIRES(FileRole::kLock);
+  void StartSync() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
   using FlushTargets = std::map<ChunkId, uint64_t>;  // -> seq that has to be durable
+  struct Flush {
+    ServerId server;
+    std::vector<ChunkId> chunks;
+  };
   // One kFlush to every member concerned.
   struct FlushRound {
     struct Unanswered {
@@ -74,6 +79,8 @@ class DiskSyncer {
   // As Durable, and records it.
   bool Finished(uint64_t index, Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
   bool AllFinished(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
+  std::vector<Flush> FlushesFor(const std::vector<uint64_t>& indexes) CAIRN_REQUIRES(FileRole::kLock);
+  void Send(const Flush& flush, Transport::Callback done) const;
   void SendFlushes(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);
   void OnFlushReply(const std::shared_ptr<FlushRound>& round, ServerId server,
                     const std::vector<ChunkId>& chunks, const Status& transport,

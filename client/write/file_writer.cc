@@ -83,7 +83,7 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
     } else {
       buffer_.Add(chunk, in_chunk, piece, slot_bytes);
     }
-    commits_.NoteWrite(offset, n);
+    commits_.NotePlacedWrite(offset, n);
     shape_.GrowTo(offset + n);
     Touch(now);
     changes_.OnChanged(offset, offset + n);
@@ -221,7 +221,10 @@ Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
   CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
   if (size >= shape_.size()) {
     shape_.EndShrink();
-    if (size > shape_.size()) CAIRN_RETURN_IF_ERROR(places_.KnowTail());
+    if (size > shape_.size()) {
+      CAIRN_RETURN_IF_ERROR(places_.KnowTail());
+      commits_.NotePreallocated(size);
+    }
     shape_.GrowTo(size);
     Touch(now);
     return Status::Ok();
@@ -276,6 +279,7 @@ uint64_t FileWriter::WriteStaged(uint64_t offset, const std::shared_ptr<StagedPi
 Status FileWriter::WriteHole(uint64_t offset, uint64_t length, TimeSpec now) {
   if (offset < shape_.size()) CAIRN_RETURN_IF_ERROR(ZeroRange(offset, length));
   CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
+  if (offset + length > shape_.size()) commits_.NotePreallocated(offset + length);
   NoteCopied(offset, length, now);
   return Status::Ok();
 }
@@ -364,7 +368,7 @@ void FileWriter::Touch(TimeSpec now) {
 }
 
 void FileWriter::NoteCopied(uint64_t offset, uint64_t length, TimeSpec now) {
-  commits_.NoteWrite(offset, length);
+  commits_.NotePlacedWrite(offset, length);
   shape_.GrowTo(offset + length);
   Touch(now);
   changes_.OnChanged(offset, offset + length);

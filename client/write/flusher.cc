@@ -145,11 +145,14 @@ bool Flusher::Done(const FlushGoal& goal) const {
 }
 
 Status Flusher::WaitDone(const FlushGoal& goal) {
-  for (;;) {
+  for (int64_t seen_ns = 0;;) {
     if (monitor_.shut_down()) return ShuttingDown();
     if (!lease_.lost().ok()) return lease_.lost();
     if (Done(goal)) return Status::Ok();
     CAIRN_RETURN_IF_ERROR(failures_.CheckAll());
+    if (const ChunkState* oldest = chunks_.OldestUnconfirmed();
+        oldest != nullptr && std::exchange(seen_ns, oldest->progress_ns()) != oldest->progress_ns())
+      NoteThreadProgress();
     const uint64_t attachment = lease_.attachment();
     if (monitor_.Wait(monitor_.Now() + kNanosPerSecond)) return Interruption("the write quorum");
     if (attachment != lease_.attachment()) return LeaseGivenBack();

@@ -48,6 +48,8 @@ struct PendingCommit {
   std::vector<uint32_t> writers = {};  // as in proto::InodeCommit
   uint64_t overwritten_begin = 0;      // likewise
   uint64_t overwritten_end = 0;
+  std::optional<uint64_t> preallocated_bytes = 0;
+  uint64_t rewritten_bytes = 0;
 };
 // What the seals of a commit add to the space that the master counts, in bytes.
 inline int64_t AllocatedChange(const PendingCommit& commit) {

@@ -19,7 +19,7 @@ WritePipeline::WritePipeline(const Ports& ports)
       lease_(ports.lease),
       chunks_(ports.pool, ports.counters, ports.layout),
       budget_(ports.options, ports.dirty_budget, ports.window, ports.monitor, chunks_),
-      commits_(ports.shape, ports.lease, ports.layout, chunks_),
+      commits_(ports.shape, ports.lease, ports.layout, chunks_, ports.options.rules),
       tails_(ports.written),
       ticker_(ports.monitor, *this, chunks_),
       stalls_(ports.options, ports.master, ports.monitor, ticker_),
@@ -58,7 +58,7 @@ WritePipeline::WritePipeline(const Ports& ports)
 
 void WritePipeline::OnAttached(uint64_t size) {
   commits_.SetRecordedSize(size);
-  commits_.ForgetOverwrites();
+  commits_.ForgetWrites();
   if (lease_.writing()) places_.OnWriteLease();
 }
 

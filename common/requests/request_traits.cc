@@ -152,6 +152,8 @@ RequestTraits TraitsOf(const proto::Request& r) {
       return {kFeedOp, kInDoubt, kNoRight, kAllowed, {}, kMetered};
     case Op::kObjects:  // the operation checks the volume
       return {kObjectOp, kResend, kNoRight, kAllowed, {}, kMetered};
+    case Op::kRollbacks:
+      return {kRollbacksOp, kResend, kSee, kAllowed, Of(r.rollbacks()), kMetered};
     case Op::kCompare:  // the operation checks the file
       return {kCompareOp, kResend, kNoRight, kAllowed, {}, kMetered};
 

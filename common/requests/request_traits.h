@@ -57,6 +57,7 @@ struct RequestTraits {
     kCompareOp,
     kObjectOp,
     kTroubleOp,
+    kRollbacksOp,
   };
   // What the client does with an unanswered request when its session is lost.
   enum class SessionLoss : uint8_t {

@@ -11,6 +11,7 @@
 #include "master/access/public_volumes.h"
 #include "master/access/seal.h"
 #include "master/admin/admin_metadata.h"
+#include "master/admin/admin_rollbacks.h"
 #include "master/admin/admin_volumes.h"
 #include "master/admin/consumer_status.h"
 #include "master/cold/cold_keeper.h"
@@ -142,6 +143,12 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
     if (removed) continue;
     const std::string where = ToString(server.id) + " disk " + disk.path();
     if (const std::string late = ScrubWarning(disk); server.up && !late.empty()) response->add_warnings(where + ": " + late);
+    if (server.up && !disk.failed() && disk.sync_lag_ms() != 0) {
+      one->set_sync_lag_ms(disk.sync_lag_ms());
+      response->add_warnings(where + " cannot keep its --sync-interval-ms: a power cut could take the writes of the last " +
+                             FormatSeconds(static_cast<int64_t>(std::min<uint64_t>(disk.sync_lag_ms(), INT32_MAX)) * kNanosPerMilli) +
+                             "; check the device and its load");
+    }
     if (disk.failed()) {
       response->add_warnings(where + " failed: " + disk.problem());
     } else if (disk.draining()) {
@@ -318,6 +325,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   }
   deps_.metadata_admin.AddMetadataStatus(response);
   deps_.comparer.FillStatus(response);
+  deps_.rollbacks.FillStatus(response);
   deps_.cold.FillStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   deps_.volume_admin.List(response->mutable_volumes());

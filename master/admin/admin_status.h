@@ -21,6 +21,7 @@ class MetadataAdmin;
 class Rebalancer;
 class RepairManager;
 class RequestMetrics;
+class RollbackAdmin;
 class RoundClock;
 class ServerKeeper;
 class ServerRegistry;
@@ -51,6 +52,7 @@ class StatusAdmin {
     ContentComparer& comparer;
     const LeaseTable& leases;
     const ColdKeeper& cold;
+    const RollbackAdmin& rollbacks;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}

@@ -557,10 +557,9 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
   }
   // Mounts may have cached the bytes that were just given up.
   const bool other_bytes = !procedure_->input().open && activate.config.base.seq != record->sealed().seq();
-  if (procedure_->input().accept_loss || (other_bytes && IsFrozen(deps_.meta, *record))) {
-    deps_.broker.RecallFilesOf(request_.chunk, *record);
-    RenewGuidsOfSnapshots(deps_.pipeline, deps_.events, request_.chunk, *record, activate.config.epoch);
-  }
+  const bool altered = procedure_->input().accept_loss || (other_bytes && IsFrozen(deps_.meta, *record));
+  if (altered || activate.config.base.seq < record->sealed().seq()) deps_.broker.RecallFilesOf(request_.chunk, *record);
+  if (altered) RenewGuidsOfSnapshots(deps_.pipeline, deps_.events, request_.chunk, *record, activate.config.epoch);
   // Whoever holds the base in the new epoch is current, whatever its writer said of it before. A seal tells the same of others.
   if (request_.purpose == ReconfigurePurpose::kLiveWriter) {
     for (ServerId carrier : activate.carriers) deps_.audit.clear(request_.chunk, carrier);

@@ -326,6 +326,14 @@ const std::vector<Api::Route>& Api::Routes() {
          return Ask(calls, &Stub::Trash, list);
        }},
       {"POST", "/api/trash", [](Api&, Calls& calls, const Request& request) { return Submit(calls, &Stub::Trash, request); }},
+      {"GET", "/api/rollbacks",
+       [](Api&, Calls& calls, const Request& request) {
+         const auto after = Number(request, "after", 0);
+         if (!after.ok()) return ErrorResponse(after.status());
+         proto::RollbacksRequest list;
+         list.set_after(*after);
+         return Ask(calls, &Stub::Rollbacks, list);
+       }},
       {"POST", "/api/rebalance",
        [](Api&, Calls& calls, const Request& request) {
          proto::RebalanceRequest change;

@@ -14,6 +14,7 @@
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_witnesses.h"
+#include "master/repair/power_cut_watch.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
 #include "master/runtime/options.h"
@@ -158,6 +159,7 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   deps_.server_keeper.OnRegistered(id, request, reply);
   deps_.witnesses.OnRegistered(request);
   deps_.audit.OnRegistered(id);
+  if (!is_new) deps_.power_cuts.OnRegistered(id, Epoch(reply->epoch_floor()));
   deps_.repair.OnServerUp();
   if (is_new) {
     // A new server must not learn an id that a loss of power could take back.

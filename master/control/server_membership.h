@@ -22,6 +22,7 @@ class ForgottenWrites;
 class IdAllocator;
 class MetaReader;
 class Outbox;
+class PowerCutWatch;
 class Rebalancer;
 class RepairManager;
 class ReplicaAudit;
@@ -57,6 +58,7 @@ class ServerMembership {
     ServerKeeper& server_keeper;
     Rebalancer& rebalancer;
     RestoreWitnesses& witnesses;
+    PowerCutWatch& power_cuts;
     // Lets the chunk procedures that wait for this server continue.
     std::function<void(ServerId)> resume_procedures;
   };

@@ -75,7 +75,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       broker({options, time, metrics, scheduler, outbox, meta, ids, sessions, leases,
               [this](InodeId inode) {
                 return forgotten.About(inode).has_value() || recoveries.Cutting(inode) ||
-                       volume_gate.Holds(inode, LeaseMode::kRead);
+                       volume_gate.Holds(inode, LeaseMode::kRead) || power_cuts.InDoubt(inode);
               },
               std::bind_front(&Courtesy::OnRecall, &courtesy)}),
       volume_gate({time, scheduler, meta, sessions, leases, to_sessions, broker,
@@ -153,6 +153,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       repair({options,          time,    timers,     scheduler,  meta,     ids,     servers,
               commander,        leases,  broker,     history,    evidence, chooser, forgotten,
               reconfigurations, deletes, recoveries, power_loss, audit,    stripes, spare_room}),
+      power_cuts({options.rules, time, pipeline, meta, servers, sessions, broker, power_loss, audit, repair}),
       replica_checker(
           {options, time, timers, meta, ids, servers, commander, reconfigurations, audit, repair}),
       patrol({time, replica_checker}),
@@ -200,6 +201,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                   server_keeper,
                   rebalancer,
                   restore_witnesses,
+                  power_cuts,
                   [this](ServerId server) {
                     reconfigurations.OnServerUp(server);
                     deletes.OnServerUp(server);
@@ -218,7 +220,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       requests{.base = {options, log, time, metrics, scheduler, sessions, session_access, to_sessions,
                         volume_gate, session_volumes},
                .waits = {options, time, scheduler, pipeline, meta, sessions, forgotten, reconfigurations,
-                         recoveries, refusals, delete_ahead},
+                         recoveries, refusals, delete_ahead, power_cuts},
                .opener = {options, time, seeds, scheduler, meta, ids, servers, commander, repair, refusals,
                           forks, placer},
                .read = {log, shown, servers, broker, forgotten, recoveries, refusals},
@@ -255,16 +257,18 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                           broker,
                           forgotten,
                           recoveries,
-                          {options, time, scheduler, meta, servers, commander}},
+                          {options, time, scheduler, meta, servers, commander},
+                          power_cuts},
                  .clone = {ids, broker, forgotten, reconfigurations, quota_deps, requests.waits},
                  .sharing = {options, time, timers, servers, commander}}),
       feeds({time, timers, scheduler, pipeline, meta, events, sessions, leases, broker, requests.base}),
       metadata_admin({pipeline, meta, events, servers, gate, restore_report, backups, audit}),
+      rollback_admin({pipeline, meta, events, gate, power_cuts}),
       volume_admin({time, scheduler, pipeline, meta, ids, space, events, servers, sessions, broker,
                     volume_limits, [this] { capability_keys.TellServers(); }}),
       status_admin({options, identity, time, metrics, pipeline, meta, space, servers, sessions, repair,
                     rebalancer, health, server_keeper, metadata_admin, volume_admin, comparer, leases,
-                    cold_keeper}),
+                    cold_keeper, rollback_admin}),
       security_admin({options, pipeline, meta, events, access, identities, join_tokens, servers, sessions,
                       capability_keys, time}),
       session_admin({time, meta, events, sessions, leases, lifecycle}),

@@ -17,6 +17,7 @@
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_quarantine.h"
 #include "master/admin/admin_quotas.h"
+#include "master/admin/admin_rollbacks.h"
 #include "master/admin/admin_security.h"
 #include "master/admin/admin_server.h"
 #include "master/admin/admin_session.h"
@@ -68,6 +69,7 @@
 #include "master/recovery/restore_witnesses.h"
 #include "master/repair/chunk_loss.h"
 #include "master/repair/content_comparer.h"
+#include "master/repair/power_cut_watch.h"
 #include "master/repair/power_loss.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
@@ -214,6 +216,7 @@ struct Components {
   PowerLossRecovery power_loss;
   ReplicaAudit audit;
   RepairManager repair;
+  PowerCutWatch power_cuts;
   ReplicaChecker replica_checker;
   ReplicaPatrol patrol;
   ContentComparer comparer;
@@ -263,6 +266,7 @@ struct Components {
 
   // admin/
   MetadataAdmin metadata_admin;
+  RollbackAdmin rollback_admin;
   VolumeAdmin volume_admin;
   StatusAdmin status_admin;
   SecurityAdmin security_admin;

@@ -63,6 +63,7 @@ Status Leader::Start() {
   parts_->lifecycle.Start();
   parts_->session_volumes.Start();
   parts_->effects.LoadState();
+  parts_->power_cuts.Start();
   parts_->session_access.Start();
   parts_->server_access.Start();
   parts_->capability_keys.Start();
@@ -295,6 +296,7 @@ void Leader::RunTicks() {
       [](Components& parts) { parts.erasure.Tick(); },
       [](Components& parts) { parts.server_keeper.Tick(); },  // sees a drain before the last of it is moved
       [](Components& parts) { parts.repair.Tick(); },
+      [](Components& parts) { parts.power_cuts.Tick(); },
       [](Components& parts) { parts.warmer.Tick(); },
       [](Components& parts) { parts.cold_keeper.Tick(); },
       [](Components& parts) { parts.health.Tick(); },

@@ -8,6 +8,10 @@
 // Thread-safety: core thread only.
 #pragma once
 
+#include <map>
+#include <set>
+#include <vector>
+
 #include "master/repair/repair_planner.h"
 #include "proto/cairn/state.pb.h"
 
@@ -37,12 +41,24 @@ class PowerLossRecovery {
 
   explicit PowerLossRecovery(const Deps& deps) : deps_(deps) {}
 
-  // Does nothing unless that is the chunk's state. To be called again while it has no current copy: only so
-  // many are recovered at a time.
-  void RecoverFromPowerLoss(const ChunkFacts& facts, const proto::ChunkRecord& record, uint64_t damaged_chunks);
+  // No member has the seal, and none can get it back.
+  bool SealIsGone(const ChunkFacts& facts, const proto::ChunkRecord& record) const;
+  // These two for such a chunk: now, because somebody waits; or in its turn.
+  void Start(ChunkId chunk, const proto::ChunkRecord& record);
+  void Enqueue(ChunkId chunk) { queued_.insert(chunk); }
+  // Those whose turn it is. The caller looks at each again, and starts it.
+  std::vector<ChunkId> TakeDue();
+
+  bool Running(ChunkId chunk) const { return running_.contains(chunk); }
+  // Rollbacks are queued or under way, apart from those that are stuck.
+  bool Advancing() const { return !queued_.empty() || CountYoung() != 0; }
 
  private:
+  size_t CountYoung() const;
+
   const Deps deps_;
+  std::set<ChunkId> queued_;            // the audit has an entry for each
+  std::map<ChunkId, int64_t> running_;  // since when
 };
 
 }  // namespace cairn::master

@@ -331,7 +331,7 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
               .violated = plan.wish && (!facts.warm_class || plan.stuck) ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
   if (plan.valid_copies == 0 && !IsCoded(*record)) {
     // The seal may survive on a server whose comparison has not come this far.
-    if (deps_.audit.AllCopiesKnown(chunk)) deps_.power_loss.RecoverFromPowerLoss(facts, *record, stats_.counters().damaged);
+    if (deps_.audit.AllCopiesKnown(chunk) && deps_.power_loss.SealIsGone(facts, *record)) deps_.power_loss.Enqueue(chunk);
   }
   if (facts.recovering && Preserve(chunk, *record)) return;
   if (plan.action == RepairAction::kNothing) {

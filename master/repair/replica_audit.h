@@ -114,6 +114,8 @@ class ReplicaAudit {
   void Query(ChunkId chunk, ServerId server);
   // The same for a listed replica of which no report tells anything: asked until it is answered.
   void Ask(ChunkId chunk, ServerId server);
+  // That answer has not come yet.
+  bool Unknown(ChunkId chunk, ServerId server) const;
   // Tells the restore report of the file's chunks that most of their members lack, a page at a time.
   void NoteGoneChunksOf(InodeId file, uint64_t first_slot = 0);
   // It may have a copy although it is no member: asked, and the copy is erased once the others are verified.
@@ -169,7 +171,6 @@ class ReplicaAudit {
   void Note(ChunkId chunk, ServerId server, ReplicaCondition condition, std::string detail);
   void Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why);
   void OnAnswer(ChunkId stored, ServerId server, const CommandOutcome& outcome);
-  bool Unknown(ChunkId chunk, ServerId server) const;
   void ForgetAnswers(ServerId server);
   void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns, bool discarded = false);
   void QueryStored(ChunkId stored, ServerId server);

@@ -11,8 +11,7 @@ namespace cairn::master {
 namespace {
 
 TailLayout TailLayoutFor(const MetaReader& store) {
-  constexpr uint32_t kSectorFramesLevel = 11;
-  return FeatureLevel(store) >= kSectorFramesLevel ? TailLayout::kSectors : TailLayout::kBlocks;
+  return FeatureLevel(store) >= kPowerCutFeatureLevel ? TailLayout::kSectors : TailLayout::kBlocks;
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/recover_op.h"
 #include "master/log/commit_pipeline.h"
+#include "master/repair/power_cut_watch.h"
 #include "master/requests/delete_ahead.h"
 #include "master/requests/refusal_log.h"
 #include "master/runtime/conversions.h"
@@ -85,8 +86,30 @@ bool InodeWaits::AwaitsActivation(InodeId inode) {
   return true;
 }
 
+// Half the limit, since the request may have to wait for chunkservers afterwards.
+bool InodeWaits::WaitAWhile() {
+  const int64_t now_ns = deps_.time.now();
+  const bool grace = deps_.sessions.InGrace(now_ns);
+  if (rollback_since_ns_ == 0 || grace) rollback_since_ns_ = now_ns;
+  const int64_t waited_ns = now_ns - rollback_since_ns_;
+  if (waited_ns >= limit_.limit_ns() / 2) return false;
+  const int64_t pause_ns = grace ? kUndecidedNanos : std::clamp(waited_ns, kNanosPerMilli, kUndecidedNanos);
+  deps_.scheduler.WakeAt(now_ns + pause_ns, operation_.id);
+  return true;
+}
+
+bool InodeWaits::AwaitsRollback(InodeId inode, uint64_t first, uint32_t count) {
+  return deps_.power_cuts.InDoubt(inode, first, std::min(count, kMaxAnnounce)) && WaitAWhile();
+}
+
+bool InodeWaits::AwaitsEnd(InodeId inode, uint64_t index) {
+  return deps_.power_cuts.EndIsAway(inode, index) && WaitAWhile();
+}
+
+bool InodeWaits::AnyDoubt() const { return !deps_.forgotten.None() || !deps_.power_cuts.idle(); }
+
 bool InodeWaits::RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure) {
-  if (AwaitsCut(inode) || AwaitsActivation(inode)) return false;
+  if (AwaitsCut(inode) || AwaitsActivation(inode) || AwaitsRollback(inode, first, count)) return false;
   if (deps_.forgotten.None()) return true;
   std::vector<ChunkId> chunks;
   for (const ChunkAt& at : ChunksInRange(deps_.meta, inode, first, std::min(count, kMaxAnnounce)))
@@ -99,7 +122,7 @@ bool InodeWaits::Decided(InodeId inode, const std::optional<ForgottenWrites::Dou
   if (deps_.reconfigurations.activations().contains(inode) && WriteLeaseOf(deps_.meta, inode) &&
       AwaitsActivation(inode))
     return false;
-  if (!doubt) return true;
+  if (!doubt) return !AwaitsRollback(inode);
   if (doubt->log_index != 0) {
     deps_.pipeline.WhenDurable(doubt->log_index, deps_.scheduler.Waker(operation_.id));
     return false;

@@ -16,6 +16,7 @@ namespace cairn::master {
 class CommitPipeline;
 class DeleteAhead;
 class MetaReader;
+class PowerCutWatch;
 class Reconfigurations;
 class Recoveries;
 class RefusalLog;
@@ -38,6 +39,7 @@ class InodeWaits {
     const Recoveries& recoveries;
     RefusalLog& refusals;
     DeleteAhead& delete_ahead;
+    PowerCutWatch& power_cuts;
   };
 
   InodeWaits(const Deps& deps, const Operation& operation, WaitLimit& limit)
@@ -59,9 +61,17 @@ class InodeWaits {
   // False while there is a doubt whether what the record says is the last that was written: the request is
   // woken. When that takes longer than the limit, *failure says why.
   bool Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
+  // True while a power cut may have taken the file's end, or a chunk in [first, first + count). The request
+  // is woken, and goes on without an error if that takes long. Decided and RecordSettled include it.
+  bool AwaitsRollback(InodeId inode, uint64_t first = 0, uint32_t count = 0);
+  // The same for a new writer of chunk `index`, who would leave zeros before its append if the end is lost.
+  bool AwaitsEnd(InodeId inode, uint64_t index);
+  // False: Decided has nothing to wait for.
+  bool AnyDoubt() const;
 
  private:
   bool AwaitsActivation(InodeId inode);
+  bool WaitAWhile();
 
   bool Unblocked(InodeId inode, bool blocked, Status* failure);
 
@@ -71,6 +81,7 @@ class InodeWaits {
   int64_t blocked_since_ns_ = 0;
   InodeId blocked_by_;
   int64_t undecided_since_ns_ = 0;
+  int64_t rollback_since_ns_ = 0;
 };
 
 }  // namespace cairn::master

@@ -48,6 +48,7 @@ proto::InodeCommit FirstSliceOf(const proto::InodeCommit& commit, int slice) {
   if (commit.has_size() || commit.has_mtime()) part.set_size(0);  // growth then leaves the mtime alone
   *part.mutable_spanning_appends() = commit.spanning_appends();
   if (commit.has_overwritten()) *part.mutable_overwritten() = commit.overwritten();
+  if (commit.has_preallocated_bytes()) part.set_preallocated_bytes(commit.preallocated_bytes());
   part.mutable_seals()->Add(commit.seals().begin(),
                             commit.seals().begin() + std::min(slice, commit.seals_size()));
   part.mutable_durable()->Add(

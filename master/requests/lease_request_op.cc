@@ -149,6 +149,7 @@ Progress LeaseRequestOp::GrantWrite(InodeId inode) {
     return failure.ok() ? Progress::kWaiting : Fail(failure);
   const HeldLease* held = deps_.leases.Find(inode, session);
   const bool has_it = held != nullptr && held->mode == LeaseMode::kWrite;
+  if (!has_it && op.count() != 0 && !op.truncate_to_zero() && waits_.AwaitsEnd(inode, op.first())) return Progress::kWaiting;
   proto::LogCommand truncate;
   // Not of who has the lease by now, from another request that it sent before it heard of that: it may use the chunk that was announced
   // with it, and truncates by itself.

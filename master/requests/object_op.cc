@@ -26,7 +26,7 @@ Progress ObjectOp::Try() {
     for (int index = 0; index < page_->entries_size(); ++index) {
       const proto::Attr& attr = page_->entries(index).attr();
       if (attr.type() == proto::REGULAR &&
-          (WriteLeaseOf(deps_.meta, InodeId(attr.inode())) || (call_.has_stat() && !deps_.forgotten.None())))
+          (WriteLeaseOf(deps_.meta, InodeId(attr.inode())) || (call_.has_stat() && waits_.AnyDoubt())))
         unsettled_.push_back(index);
     }
   }

@@ -6,6 +6,7 @@
 #include "master/requests/compare_op.h"
 #include "master/requests/credit_op.h"
 #include "master/requests/object_op.h"
+#include "master/requests/rollbacks_op.h"
 #include "master/requests/transaction_op.h"
 #include "master/requests/usage_op.h"
 
@@ -33,6 +34,8 @@ std::unique_ptr<Operation> RequestFactory::MakeOperation(SessionId session, prot
       return feed(session, std::move(request));
     case Handler::kCompareOp:
       return std::make_unique<CompareOp>(comparer, base, session, std::move(request));
+    case Handler::kRollbacksOp:
+      return std::make_unique<RollbacksRequestOp>(waits, base, session, std::move(request));
     case Handler::kObjectOp:
       return std::make_unique<ObjectOp>(read, access, base, waits, session, std::move(request));
     case Handler::kTroubleOp:

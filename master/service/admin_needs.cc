@@ -80,6 +80,7 @@ NeedTable MakeNeedTable() {
         return r.action() == proto::QUARANTINE_LIST || r.action() == proto::QUARANTINE_LIST_HELD ? kToView
                                                                                                  : kToOwn;
       }),
+      Depending<proto::RollbacksRequest>([](const auto& r) { return r.dismiss() ? kToOperate : kToView; }),
       Depending<proto::RestoreChangesRequest>([](const auto& r) { return r.dismiss() ? kToOwn : kToView; }),
       Depending<proto::SecurityRequest>([](const auto& r) {
         using Request = proto::SecurityRequest;

@@ -40,6 +40,7 @@ class AdminRouter final : public proto::AdminService::CallbackService {
   CAIRN_ROUTE(Losses)
   CAIRN_ROUTE(Quarantine)
   CAIRN_ROUTE(RestoreChanges)
+  CAIRN_ROUTE(Rollbacks)
   CAIRN_ROUTE(FeatureLevel)
   CAIRN_ROUTE(Backup)
   CAIRN_ROUTE(Sessions)

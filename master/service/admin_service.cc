@@ -14,6 +14,7 @@
 #include "master/admin/admin_metadata.h"
 #include "master/admin/admin_quarantine.h"
 #include "master/admin/admin_quotas.h"
+#include "master/admin/admin_rollbacks.h"
 #include "master/admin/admin_security.h"
 #include "master/admin/admin_server.h"
 #include "master/admin/admin_session.h"
@@ -124,6 +125,14 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   grpc::ServerUnaryReactor* Losses(grpc::CallbackServerContext* context, const proto::LossesRequest* request,
                                    proto::LossesResponse* response) override {
     return AskNow(context, deps_.loss_admin, &LossAdmin::AnswerLosses, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Rollbacks(grpc::CallbackServerContext* context, const proto::RollbacksRequest* request,
+                                      proto::RollbacksResponse* response) override {
+    if (request->dismiss()) {
+      if (auto* refused = Refused(context)) return refused;
+    }
+    return AskNow(context, deps_.rollback_admin, &RollbackAdmin::AnswerRollbacks, request, response, {.changes = request->dismiss()});
   }
 
   grpc::ServerUnaryReactor* Quarantine(grpc::CallbackServerContext* context, const proto::QuarantineRequest* request,

@@ -28,6 +28,7 @@ inline AdminRoutes AdminRoutesOf(Components& parts, MetaStore& store) {
           .topology_admin = parts.topology_admin,
           .chunk_admin = parts.chunk_admin,
           .loss_admin = parts.loss_admin,
+          .rollback_admin = parts.rollback_admin,
           .quarantine_admin = parts.quarantine_admin,
           .security_admin = parts.security_admin,
           .volume_admin = parts.volume_admin,

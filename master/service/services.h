@@ -38,6 +38,7 @@ class Rebalancer;
 class RefusalLog;
 class ReplicaAudit;
 class ReplicaChecker;
+class RollbackAdmin;
 class SecurityAdmin;
 class ServerAdmin;
 class ServerRegistry;
@@ -69,6 +70,7 @@ struct AdminRoutes {
   TopologyAdmin& topology_admin;
   ChunkAdmin& chunk_admin;
   LossAdmin& loss_admin;
+  RollbackAdmin& rollback_admin;
   QuarantineAdmin& quarantine_admin;
   SecurityAdmin& security_admin;
   VolumeAdmin& volume_admin;

@@ -15,6 +15,7 @@ class EventLog;
 class ForgottenWrites;
 class IdAllocator;
 class LeaseBroker;
+class PowerCutWatch;
 class Reconfigurations;
 class ServerRegistry;
 class SpaceGuard;
@@ -74,6 +75,7 @@ struct TakeDeps {
   ForgottenWrites& forgotten;
   Recoveries& recoveries;
   DataSyncDeps sync;
+  const PowerCutWatch& power_cuts;
 };
 
 // What cloning a file needs besides SnapshotDeps.

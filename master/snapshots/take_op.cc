@@ -7,6 +7,7 @@
 #include "master/chunks/recover_op.h"
 #include "master/log/event_log.h"
 #include "master/log/id_allocator.h"
+#include "master/repair/power_cut_watch.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
@@ -70,8 +71,8 @@ Progress TakeSnapshotOp::Begin() {
     phase_since_ns_ = now_ns;
     return Poll();
   }
-  // After a lost log tail, files may be longer than on record. A server that is down never ends that doubt.
-  if (!take_deps_.forgotten.Settled() &&
+  // After a power cut, files may be longer or shorter than on record. That doubt may last long.
+  if ((!take_deps_.forgotten.Settled() || take_deps_.power_cuts.Searching()) &&
       now_ns - phase_since_ns_ < take_deps_.options.write_timeout_ms * kNanosPerMilli)
     return Poll();
   began_ = take_deps_.ids.NextEpoch();

@@ -11,6 +11,7 @@
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/chunks/cold.h"
 #include "master/state/chunks/cuts.h"
+#include "master/state/chunks/rollbacks.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -348,6 +349,7 @@ void ReleaseWriteLease(Context& c, InodeId inode) {
   if (open.empty()) {
     if (!record.spanning_appends().empty()) RemoveIncompleteAppend(c, inode);
     EndWriteLease(c, inode);
+    FinishRollback(c, inode);
     return;
   }
   record.clear_times_follow();
@@ -361,6 +363,7 @@ void EndVanishedLeaseIfResolved(Context& c, InodeId inode) {
   if (!lease || !lease->vanished || !OpenChunksOf(c.txn(), inode, 1).empty()) return;
   RemoveIncompleteAppend(c, inode);
   EndWriteLease(c, inode);
+  FinishRollback(c, inode);
 }
 
 }  // namespace cairn::master

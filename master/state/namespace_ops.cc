@@ -9,6 +9,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cuts.h"
+#include "master/state/chunks/rollback_list.h"
 #include "master/state/contains.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
@@ -206,6 +207,7 @@ void EraseInode(Context& c, InodeId inode, const proto::InodeRecord& record, boo
     c.txn().Delete(Family::kPolicies, prefix);
     c.ChangeCounters(0, 0, 0, -1);
   }
+  if (record.has_rollback()) SetRollbackListed(&c.txn(), inode, false);
   DeleteInode(&c.txn(), inode);
   ForgetOriginIfUnused(&c.txn(), inode, record);
   c.ChangeCounters(-1, 0, 0, 0);

@@ -1,5 +1,6 @@
 #include "master/state/records.h"
 
+#include "master/state/chunks/rollback_list.h"
 #include "master/state/state_machine.h"
 #include "master/state/tenants/usage_ledger.h"
 
@@ -37,6 +38,7 @@ proto::Counters LoadCounters(const MetaReader& reader) {
 void SaveInode(MetaTxn* txn, InodeId inode, const proto::InodeRecord& record) {
   std::string value = record.SerializeAsString();
   UsageLedger(txn).OnInodeWrite(inode, value);
+  if (record.has_rollback()) SetRollbackListed(txn, inode, record.nlink() > 0);
   txn->Put(Family::kInodes, keys::Inode(inode), std::move(value));
 }
 

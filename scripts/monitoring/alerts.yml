@@ -252,6 +252,21 @@ groups:
           summary: Replicas of no file wait for approval
           description: "They take space until their erasure is approved. See `cairn quarantine list`."
 
+      - alert: CairnFilesRolledBack
+        expr: cairn_master_rolled_back_files > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Files lost unsynced writes in a power cut
+          description: "`cairn loss list --rolled-back` names them. Check them before the next backup runs."
+
+      - alert: CairnDiskSyncsLate
+        expr: cairn_chunkserver_disk_sync_lag_seconds > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A disk cannot keep its sync interval
+          description: "A power cut could take the last {{ $value }} s of writes to {{ $labels.path }}."
+
       - alert: CairnMirrorBehind
         expr: cairn_master_mirrors_behind > 0
         for: 5m

@@ -274,6 +274,33 @@ tests:
               summary: Replicas of no file wait for approval
               description: "They take space until their erasure is approved. See `cairn quarantine list`."
 
+  - name: power cuts
+    interval: 1m
+    input_series:
+      - series: cairn_master_rolled_back_files{instance="m1:9401"}
+        values: 3x10
+      - series: cairn_master_rolled_back_files{instance="spared:9401"}
+        values: 0x10
+      - series: cairn_chunkserver_disk_sync_lag_seconds{instance="cs1",path="/slow"}
+        values: 4x10
+      - series: cairn_chunkserver_disk_sync_lag_seconds{instance="cs1",path="/fast"}
+        values: 0x10
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CairnFilesRolledBack
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401"}
+            exp_annotations:
+              summary: Files lost unsynced writes in a power cut
+              description: "`cairn loss list --rolled-back` names them. Check them before the next backup runs."
+      - eval_time: 6m
+        alertname: CairnDiskSyncsLate
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: cs1, path: /slow}
+            exp_annotations:
+              summary: A disk cannot keep its sync interval
+              description: "A power cut could take the last 4 s of writes to /slow."
+
   - name: several masters
     interval: 1m
     input_series:

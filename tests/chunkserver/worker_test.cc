@@ -120,6 +120,30 @@ TEST(GroupFlusherTest, TheErrorOfTheDiskReachesEverybodyOfTheGroup) {
   for (auto& result : results) EXPECT_EQ(result.get_future().get().code(), StatusCode::kIoError);
 }
 
+TEST(GroupFlusherTest, WithAnIntervalItSyncsUnasked) {
+  MemoryStore store;
+  GroupFlusher flusher(&store);
+  flusher.SetInterval(1);
+  for (int i = 0; i < 20'000 && store.flushes() < 3; ++i) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  EXPECT_GE(store.flushes(), 3);
+}
+
+TEST(SyncLagTest, TwoLateSyncsAreReportedForAMinute) {
+  SyncLag lag(1'000);
+  lag.OnSynced(0, 1'000);
+  lag.OnSynced(1'000, 4'000);
+  EXPECT_EQ(lag.LagMs(4'000), 0u) << "the process may have been paused";
+  lag.OnSynced(4'000, 6'000);
+  EXPECT_EQ(lag.LagMs(6'000), 5'000u) << "a write just after 1 s is on disk at 6 s";
+  lag.OnSynced(6'000, 6'000);
+  EXPECT_EQ(lag.LagMs(65'000), 5'000u);
+  EXPECT_EQ(lag.LagMs(66'000), 0u);
+
+  SyncLag off;
+  for (const int64_t began_ms : {0, 9'000}) off.OnSynced(began_ms, began_ms + 9'000);
+  EXPECT_EQ(off.LagMs(18'000), 0u);
+}
+
 TEST(ScrubberTest, EveryBadBlockIsFoundMarkedAndReported) {
   std::vector<MemoryStore*> stores;
   const auto disks = MemoryDisks(2, &stores);

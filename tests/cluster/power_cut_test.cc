@@ -38,6 +38,7 @@ class PowerCut : public ::testing::Test {
     if (const std::string why = Machines::WhyNot(); !why.empty()) GTEST_SKIP() << why;
     Machines::Options options;
     options.master_flags = {"--session-lease-ms", "2000", "--repair-grace-ms", "3000"};
+    options.chunkserver_flags = {"--sync-interval-ms", "0"};  // it would hide a missing sync
     options.disk_mib = 1024;  // what a load writes between two cuts is much more than what it keeps
     machines_ = Machines::Start(options);
     ASSERT_NE(machines_, nullptr);
@@ -204,9 +205,9 @@ TEST_F(PowerCut, OfFilesThatWereOnlyClosedLeavesThemReadable) {
   ASSERT_EQ(machines_->StartServers(machines_->servers()), "");
   const std::string fresh = machines_->Mount("m3");
   const std::string after = ReadFile(fresh + "/log");
-  EXPECT_TRUE(after == "one two" || after == std::string("one \0\0\0", 7)) << after << "\n" << Explanations();
+  EXPECT_TRUE(after == "one two" || after == "one ") << after << "\n" << Explanations();
   const std::string made = ReadFile(fresh + "/new");
-  EXPECT_TRUE(made == "new" || made == std::string(3, '\0')) << made;
+  EXPECT_TRUE(made == "new" || made.empty()) << made;
   ASSERT_EQ(machines_->WaitHealthy(30'000), "");
   Figure(std::string(made == "new" ? "nothing" : "what was not synced") + " is lost; healthy after " + std::to_string(NowMillis() - start) + " ms");
   EXPECT_EQ(machines_->Cairn({"events", "--json"}).out.find("chunk.rolled-back") != std::string::npos, made != "new" || after != "one two");

@@ -127,6 +127,7 @@ class HostilePeers {
     composer_.Fill(&chunk);
     core.parts().chunk_admin.ExplainChunk(chunk, later);
     ask(proto::LossesRequest(), [&](const auto& request) { return core.parts().loss_admin.AnswerLosses(request); });
+    ask(proto::RollbacksRequest(), [&](const auto& request) { return core.parts().rollback_admin.AnswerRollbacks(request); });
     ask(proto::RestoreChangesRequest(), [&](const auto& request) { return core.parts().metadata_admin.AnswerRestoreChanges(request); });
     proto::QuarantineRequest quarantine;
     composer_.Fill(&quarantine);

@@ -102,7 +102,7 @@ TEST(RequestTraitsTest, OnlyListedRequestsPassInASnapshot) {
       "lookup get_attr read_dir read_link get_xattr list_xattr stat_fs layout access check_within get_policy "
       "usage bandwidth capabilities trash_list trash_purge accessed lease release announce write_back "
       "chunk_trouble credit close_orphans sync lock test_lock cancel_lock return_locks snapshot transaction "
-      "feed compare objects");
+      "feed compare objects rollbacks");
   for (const auto& [name, request] : requests) {
     EXPECT_EQ(CheckRequestWritable(meta, request).code(),
               passing.contains(name) ? StatusCode::kOk : StatusCode::kReadOnly)
@@ -122,7 +122,7 @@ TEST(RequestTraitsTest, ALostSessionKeepsReadsAndFailsWhatReliesOnALease) {
       RequestsWith(&RequestTraits::session_loss, RequestTraits::SessionLoss::kResend),
       RequestsNamed("lookup get_attr read_dir read_link get_xattr list_xattr stat_fs layout "
                     "capabilities usage bandwidth access check_within compare objects get_policy trash_list "
-                    "sync lock test_lock cancel_lock return_locks"));
+                    "sync rollbacks lock test_lock cancel_lock return_locks"));
   EXPECT_EQ(RequestsWith(&RequestTraits::session_loss, RequestTraits::SessionLoss::kLeaseLost),
             RequestsNamed("announce credit write_back chunk_trouble release lease close_orphans accessed"));
 }
@@ -134,7 +134,7 @@ TEST(RequestTraitsTest, FlagsAreSetOnTheListedRequests) {
       creations + "link unlink rmdir rename set_attr set_xattr remove_xattr undelete transaction ";
   const std::string metered = changes +
                               "lookup get_attr read_dir read_link get_xattr list_xattr stat_fs access "
-                              "check_within lease get_policy usage bandwidth feed compare objects ";
+                              "check_within lease get_policy usage bandwidth feed compare objects rollbacks ";
   const std::map<RequestTraits::Flag, std::string> expected = {
       {kCreatesInode, creations},
       {kStored, changes + "announce write_back close_orphans set_policy trash_purge accessed"},

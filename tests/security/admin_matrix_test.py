@@ -25,13 +25,14 @@ GRPC_ROWS = {
         Fsck.FSCK_CHECK Fsck.FSCK_PREVIEW Quarantine.QUARANTINE_LIST Quarantine.QUARANTINE_LIST_HELD
         Rebalance.REBALANCE_STATUS Rebalance.REBALANCE_PLAN Security.STATUS Security.LIST_IDENTITIES
         Volumes.LIST Snapshots.LIST Quotas.LIST Trash.TRASH_LIST Security.LIST_S3_KEYS Settings Inspect
-        Security.LIST_PUBLIC""",
+        Security.LIST_PUBLIC Rollbacks""",
     OPERATE: """BreakLocks EvictSession LogLevel SetServer Handover Remove Digest Digest.place
         ChangeServer.SERVER_ACTION_UNSPECIFIED ChangeServer.SERVER_DRAIN ChangeServer.SERVER_UNDRAIN
         ChangeServer.SERVER_MAINTENANCE ChangeServer.SERVER_REMOVE ChangeDisk.DISK_ACTION_UNSPECIFIED
         ChangeDisk.DISK_DRAIN ChangeDisk.DISK_UNDRAIN ChangeDisk.DISK_FORGET Quotas.SET Quotas.REMOVE
         Rebalance.REBALANCE_APPLY Rebalance.REBALANCE_PAUSE Rebalance.REBALANCE_RESUME
-        Rebalance.REBALANCE_CANCEL Rebalance.REBALANCE_SET Snapshots.CREATE Inspect.with_log""",
+        Rebalance.REBALANCE_CANCEL Rebalance.REBALANCE_SET Snapshots.CREATE Inspect.with_log
+        Rollbacks.dismiss""",
     OWN: """AcceptLoss Backup FeatureLevel.raise RestoreChanges.dismiss Fsck.FSCK_REPAIR
         Quarantine.QUARANTINE_RESTORE Quarantine.QUARANTINE_RESTORE_ALL Quarantine.QUARANTINE_APPROVE
         Security.ENABLE Security.ENFORCE Security.RELAX Security.ROTATE_KEYS Security.CREATE_TOKEN
@@ -47,7 +48,7 @@ HTTP_ROWS = [
     *((OUTSIDER, route, None) for route in ("status", "masters", "history", "session", "parse?size=1K")),
     *((VIEW, route, None) for route in ("sessions", "locks", "rebalance", "events", "chunk?chunk=9", "trash",
                                         "browse?path=/&max=9", "server-chunks?server=1", "volumes", "quotas",
-                                        "snapshots?volume=0", "activity",
+                                        "snapshots?volume=0", "activity", "rollbacks",
                                         "identities", "s3-keys")),
     (VIEW, "whatif", {"servers": [1]}),
     (VIEW, "server", {"server": 1, "action": "SERVER_DRAIN", "preview": True}),

@@ -38,6 +38,7 @@ def rows(tree, lease=0):
         "check_within": (NAMES, dict(file, directory=tree.home)),
         "get_policy": (NAMES, home),
         "usage": (NAMES, home),
+        "rollbacks": (NAMES, home),
         "snapshot": (NAMES, pb.SnapshotRequest(root=tree.volume, list={}).SerializeToString()),
         "feed": (NAMES, pb.FeedRequest(action="DESCRIBE", path=b"/a").SerializeToString()),
         "transaction": (READS, pb.TransactionRequest(read_version=file).SerializeToString()),

@@ -7,7 +7,7 @@ cairn_test(meta_store_test
   TIMEOUT 600)
 add_dependencies(meta_store_test meta_store_writer)
 cairn_test(state_test
-  SOURCES attributes_test.cc chunk_test.cc clone_test.cc model_test.cc namespace_test.cc object_test.cc rename_test.cc session_test.cc shrink_test.cc spanning_append_test.cc trash_test.cc
+  SOURCES attributes_test.cc chunk_test.cc clone_test.cc model_test.cc namespace_test.cc object_test.cc rename_test.cc rollback_test.cc session_test.cc shrink_test.cc spanning_append_test.cc trash_test.cc
   DEPS cairn_master_state cairn_meta_store
   TIMEOUT 600)
 cairn_test(fsck_test

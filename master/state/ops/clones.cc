@@ -71,6 +71,8 @@ Status ApplyCloneSlots(Context& c, const proto::CloneSlotsCmd& op) {
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord to, LoadInode(c.txn(), target));
   to.set_chunk_bytes(from.chunk_bytes());
   to.set_size(from.size());
+  to.set_appended_begin(from.appended_begin());
+  to.set_appended_end(from.appended_end());
   size_t slots = 0;
   size_t refs_read = 0;
   for (const ChunkAt& at : ChunksOfInode(ShownReader(c.txn()), source, op.first(), size_t{op.count()} + 1)) {

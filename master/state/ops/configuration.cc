@@ -7,6 +7,8 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/power_cuts.h"
+#include "master/state/chunks/rollbacks.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/contains.h"
 #include "master/state/ops/ops.h"
@@ -78,6 +80,7 @@ void ClearPending(proto::ChunkRecord* record) {
 void ClearWriter(proto::ChunkRecord* record) {
   record->clear_writer_lease();
   record->clear_writer_session();
+  record->clear_lost_power();
 }
 
 void GrowFile(Context& c, InodeId inode, const proto::ChunkRecord& record, uint64_t length) {
@@ -200,8 +203,10 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
     RecordRecovery(chunk, {Epoch(op.epoch()), op.base().seq()}, &record);
   if (op.sealed()) {
     SealRecovered(c, chunk, before, op, &record);
+    NoteRecovered(c, before, record);
   } else {
     record.set_state(proto::CHUNK_OPEN);
+    if (QuorumLostPower(c.txn(), before)) record.set_lost_power(true);
     UpdateChunk(c, chunk, &before, record);
   }
   c.effects().chunks_configured.push_back(chunk);

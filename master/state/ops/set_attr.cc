@@ -7,6 +7,8 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/chunks/cuts.h"
+#include "master/state/chunks/rollback_list.h"
+#include "master/state/chunks/rollbacks.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
@@ -123,6 +125,8 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
   CAIRN_RETURN_IF_ERROR(ShrinkChunks(c, op, inode, record));
   ForgetSpanningAppends(c, inode, op.size());
   record->set_size(op.size());
+  KeepSize(record);
+  if (op.size() == 0) ForgetRollback(&c.txn(), inode, record);
   record->clear_content_tag();
   if (record->xattrs() > 0) {
     ClampQueueOffsets(&c.txn(), inode, op.size());

@@ -1,3 +1,4 @@
+#include "master/state/chunks/rollbacks.h"
 #include "master/state/state_machine.h"
 
 #include <algorithm>
@@ -62,6 +63,8 @@ Status Dispatch(Context& c) {
       return ApplyGrantWriteLease(c, command.grant_write_lease());
     case proto::LogCommand::kEndWriteLease:
       return ApplyEndWriteLease(c, command.end_write_lease());
+    case proto::LogCommand::kMarkRollbacks:
+      return ApplyMarkRollbacks(c, command.mark_rollbacks());
     case proto::LogCommand::kOpenSession:
       return ApplyOpenSession(c, command.open_session());
     case proto::LogCommand::kCloseSession:

@@ -9,6 +9,7 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
+#include "master/state/chunks/rollbacks.h"
 #include "master/state/chunks/spanning_appends.h"
 #include "master/state/effects.h"
 #include "master/state/namespace_ops.h"
@@ -41,6 +42,7 @@ void Unopen(Context& c, ChunkId chunk, const proto::ChunkRecord& before) {
   record.set_state(proto::CHUNK_SEALED);
   record.clear_writer_lease();
   record.clear_writer_session();
+  record.clear_lost_power();
   UpdateChunk(c, chunk, &before, record);
   c.effects().chunks_sealed.push_back(chunk);
 }
@@ -123,6 +125,7 @@ Status SealChunk(Context& c, InodeId inode, const WriteLease& lease, const proto
   }
   record.clear_writer_lease();
   record.clear_writer_session();
+  record.clear_lost_power();
   record.clear_detail();
   // A chunk that was sealed while idle may be truncated before its seal is told. That truncation is still to be sent.
   if (before.shrink_seq() == 0 || LengthInFile(before, stamp.seq, seal.length()) == seal.length()) ClearShrinks(&record);
@@ -148,6 +151,7 @@ Status RecordDurable(Context& c, InodeId inode, const proto::ChunkDurable& durab
     return RefuseWriteBack(chunk, "a durable stamp beyond the seal of a frozen chunk");
   proto::ChunkRecord record = before;
   *record.mutable_durable() = durable.stamp();
+  if (stamp.epoch.value() == before.epoch()) record.clear_lost_power();
   UpdateChunk(c, chunk, &before, record);
   return Status::Ok();
 }
@@ -179,6 +183,7 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
   const uint64_t size = std::max({record.size(), commit.size(), end});
   // Seals told ahead of an announcement bring no time. (An announcement without one comes after utimensat.)
   if (size > record.size() && !commit.has_size() && !commit.has_mtime()) *record.mutable_mtime() = c.now();
+  NoteCommittedWrites(c, commit, size, &record);
   record.set_size(size);
   if (commit.has_atime()) *record.mutable_atime() = commit.atime();
   if (commit.has_mtime()) *record.mutable_mtime() = commit.mtime();

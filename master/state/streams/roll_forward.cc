@@ -6,6 +6,8 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/chunks/cuts.h"
+#include "master/state/chunks/rollback_list.h"
+#include "master/state/chunks/rollbacks.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/history.h"
@@ -165,6 +167,10 @@ bool UpdateInode(Context& c, const WantedTree& tree, InodeId inode, std::string*
   auto record = InodeRecordOf(c.txn(), inode);
   if (!record) return true;
   CopyAttributes(wanted->record, &*record);
+  if (!is_own_content) {
+    KeepSize(&*record);
+    if (!wanted->record.has_rollback()) ForgetRollback(&c.txn(), inode, &*record);
+  }
   record->set_chunk_bytes(wanted->record.chunk_bytes());
   SyncXattrs(c, inode, tree.Xattrs(inode), &*record);
   if (inode != tree.root() && record->name().empty()) {

@@ -20,6 +20,7 @@ import overview from "../pages/overview.js";
 import policy from "../pages/policy.js";
 import quotas from "../pages/quotas.js";
 import rebalance from "../pages/rebalance.js";
+import rollbacks from "../pages/rollbacks.js";
 import server from "../pages/server.js";
 import servers from "../pages/servers.js";
 import sessions from "../pages/sessions.js";
@@ -30,12 +31,12 @@ import volumes from "../pages/volumes.js";
 
 const kRoundMs = 2000;
 const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
-                 volumes, quotas, snapshots, trash, identities, s3, activity };
+                 volumes, quotas, snapshots, trash, identities, s3, activity, rollbacks };
 const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
               ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["volumes", "Volumes"], ["quotas", "Quotas"],
               ["snapshots", "Snapshots"], ["trash", "Trash"], ["identities", "Identities"], ["s3", "S3"],
               ["activity", "Activity"], ["events", "Events"], ["sessions", "Sessions"]];
-const kBelongsTo = { server: "servers", chunk: "files" };
+const kBelongsTo = { server: "servers", chunk: "files", rollbacks: "files" };
 
 const at = (id) => document.getElementById(id);
 const app = { status: null, group: null, groupIsFresh: false, data: null, error: null, locked: false, route: null, lost: null, answered: 0, loadedAt: 0, visit: 0 };

@@ -15,6 +15,7 @@ function health(status) {
     notes.length
       ? h("ul", { class: "list reasons" }, notes.map(([kind, text]) => h("li", { class: `note ${kind}` }, text)))
       : h("p", { class: "muted" }, "All servers are up, every chunk has the copies that its policy asks for."),
+    f.n(status.rolled_back_files) > 0 && h("a", { href: "#/rollbacks" }, "Show the rolled-back files"),
     securityMode(status) !== "enforced" && h("p", { class: "muted small" }, "This cluster is ", h("a", { href: "#/identities" }, "open"),
       ": anybody who reaches it can read and write all files."),
     status.notes.map((text) => h("p", { class: "muted small" }, text)),

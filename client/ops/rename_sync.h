@@ -1,0 +1,56 @@
+// Brings a file to the disks of W replicas before a rename puts it in the place of another, whoever wrote it.
+// Programs replace files that way without fsync, because ext4 does the same.
+//
+// The master's disk is not waited for: its log is ordered, so a rename that survives has everything before
+// it.
+//
+// Thread-safety: any thread.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "client/files/commit_sender.h"
+#include "client/files/lease_gate.h"
+#include "client/files/lease_lowering.h"
+#include "client/files/open_file_table.h"
+#include "client/files/open_holds.h"
+#include "client/files/written_file_set.h"
+#include "client/ops/lookup_ops.h"
+
+namespace cairn::client {
+
+class RenameSync {
+ public:
+  struct Ports {
+    WrittenFileSet* written;
+    OpenFileTable* files;
+    OpenHolds* holds;
+    LeaseGate* gate;
+    CommitSender* commits;
+    LeaseLowering* lowering;
+    LookupOps* lookups;
+    bool enabled;
+  };
+
+  explicit RenameSync(const Ports& ports) : ports_(ports) {}
+
+  // Gives up after two seconds without progress. kInterrupted only if the caller was.
+  Status SyncSource(const Caller& caller, InodeId parent, const std::string& name);
+  // A rename went ahead after that had failed.
+  void CountUnsynced(const std::string& name, const Status& why);
+  uint64_t unsynced() const { return unsynced_; }
+
+ private:
+  Status SyncFile(const Caller& caller, const FilePtr& file);
+  // These two inside the gate, under the write lease.
+  Status SyncWritten(const FilePtr& file);
+  Status CommitDuring(const FilePtr& file, const std::function<void()>& meanwhile) const;
+
+  const Ports ports_;
+  std::atomic<uint64_t> unsynced_{0};
+};
+
+}  // namespace cairn::client
