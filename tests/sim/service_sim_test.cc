@@ -106,6 +106,10 @@ TEST_F(ServiceSimulator, ASyncFailsExactlyIfAPowerCutTookItsWrites) {
   EXPECT_GT(sums.marks["a write was lost before its sync"], 10u);
 }
 
+TEST_F(ServiceSimulator, APowerCutLeavesWhatExt4CouldAndListsItsLosses) {
+  EXPECT_GT(Run(Focus::kPowerCuts, 60).marks["a power cut rolled a file back"], 30u);
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

@@ -66,6 +66,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kLateWriter:
     case Focus::kLateSync:
       return mix & kQuotas;
+    case Focus::kPowerCuts:
+      return mix & (kFailover | kQuotas | kCold);
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:

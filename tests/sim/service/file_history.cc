@@ -104,6 +104,24 @@ std::string FileHistory::Observe(const FileView& view, const Observation& read) 
   return view.at_end && !view.cells.empty() && !timeline_.MayLose() ? ObserveSize(end, read) : "";
 }
 
+std::string FileHistory::CheckEnd(const FileView& whole) const {
+  const uint64_t size = whole.cells.size();
+  if (size == 0 || whole.cells.back() != Cell()) return {};
+  // A truncation that a power cut undid may uncover a hole.
+  const bool explained = std::ranges::any_of(changes_, [&](const FileChange& each) {
+    if (each.kind == kTruncate) return *each.first != 0 && *each.first <= size;
+    return each.kind == kPunch && *each.first < size && size <= each.end();
+  });
+  return explained ? "" : fmt::format("it ends at cell {} in zeros that nobody wrote", size);
+}
+
+bool FileHistory::LacksLastWrite(const FileView& whole) const {
+  if (changes_.empty()) return false;
+  const FileChange& last = changes_.back();
+  if (last.value == 0 || last.acknowledged == kNever || !IsLast(last)) return false;
+  return last.end() > whole.cells.size() || whole.cells[last.end() - 1].write != last.value;
+}
+
 std::string FileHistory::ObserveSize(uint64_t size, const Observation& read) const {
   Tick cut = 0;  // when the last truncation to less began that was complete before the read
   for (const FileChange& each : changes_) {

@@ -44,6 +44,10 @@ class FileHistory {
   // An fsync that began then has succeeded. It covers what anybody had acknowledged, and `own`.
   void OnSynced(Tick began, const std::vector<FileChange*>& own);
   std::string Observe(const FileView& view, const Observation& read);
+  // Of the whole file after all faults. Whatever was lost, it ends in zeros only if a program made it so.
+  std::string CheckEnd(const FileView& whole) const;
+  // Whether it lacks its last write, although that was acknowledged.
+  bool LacksLastWrite(const FileView& whole) const;
   // No other change can have come after this one.
   bool IsLast(const FileChange& change) const;
 

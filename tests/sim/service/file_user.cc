@@ -180,6 +180,11 @@ Status FileUser::Verify(const App& app) {
     CAIRN_RETURN_IF_ERROR(entry.status());
     CAIRN_ASSIGN_OR_RETURN(const FileView view, ReadWhole(app, entry->attr));
     Observe(entry->attr.inode, view, {"the last read", &app.process, began, site_.timeline.Now()});
+    const InodeId inode = entry->attr.inode;
+    site_.Require(InodeName(inode), HistoryOf(inode).CheckEnd(view));
+    if (site_.timeline.MasterForgotSince(0) || !HistoryOf(inode).LacksLastWrite(view)) continue;
+    if (reported_.insert(inode).second && app.client.ReportRollbacks(app.caller, inode).ok())
+      site_.Require(InodeName(inode), "it lost an acknowledged write, and is not listed");
   }
   return Status::Ok();
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -66,6 +67,7 @@ class FileUser final : public Workload {
   ReplicaWatch& replicas_;
   const Options options_;
   std::map<uint64_t, FileHistory> files_;
+  std::set<InodeId> reported_;  // as rolled back
 };
 
 }  // namespace cairn::sim::service

@@ -39,6 +39,7 @@ void ReplicaWatch::OnChanged(ServerId server, ChunkId chunk, const StoredReplica
 void ReplicaWatch::OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data) {
   const std::vector<Cell> cells = CellsOf(data).value_or(std::vector<Cell>());
   if (cells.empty() || cells.front().write == 0) return;
+  if (cells.front().writer >= ' ' << 8) return;  // text, not cells
   if (mutation.offset != 0 && cells.front().index * kCellBytes >= 64 << 10)
     world_.Mark("a write was split inside a chunk");
   const NodeId writer = cells.front().writer;

@@ -15,6 +15,7 @@
 #include "tests/sim/service/master_drills.h"
 #include "tests/sim/service/master_watch.h"
 #include "tests/sim/service/own_process.h"
+#include "tests/sim/service/power_cut_drill.h"
 #include "tests/sim/service/relay_drill.h"
 #include "tests/sim/service/restore_drill.h"
 #include "tests/sim/service/restorer.h"
@@ -110,6 +111,7 @@ class Simulation {
     InUse().site().errors_allowed = focus != Focus::kCalm && focus != Focus::kFrozenRelay && focus != Focus::kMasterDrills;
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
     if (focus == Focus::kLateSync) return RunLateSyncDrill(cluster_, InUse().site());
+    if (focus == Focus::kPowerCuts) return RunPowerCutDrill(cluster_, InUse().site());
     if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);
