@@ -53,11 +53,17 @@ class PowerSite(Cluster):
         return attempt(self.binaries / "cairn", "--dir", self.directory, *arguments)
 
     def rolled_back(self):
-        result = self.attempt("loss", "list", "--rolled-back", "--json")
-        if result.returncode == EXIT_USAGE:  # a release that keeps no such list
-            return []
-        assert result.returncode in (0, EXIT_FOUND), result
-        return json.loads(result.stdout)["rolled_back"]
+        def complete():
+            result = self.attempt("loss", "list", "--rolled-back", "--json")
+            if result.returncode == EXIT_USAGE:  # a release that keeps no such list
+                return True
+            assert result.returncode in (0, EXIT_FOUND), result
+            answer.update(json.loads(result.stdout))
+            return not answer["searching"]
+
+        answer = {"rolled_back": []}
+        assert wait_until(complete, 60), answer
+        return answer["rolled_back"]
 
     def running(self):
         files = self.directory.glob("run/*.pid")
