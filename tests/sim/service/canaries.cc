@@ -113,6 +113,8 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       LogCanary("successor_appends_tail", master::LogRule::kSuccessorAppendsTail, "spoilt tail"),
       LogCanary("only_witnesses_succeed", master::LogRule::kOnlyWitnessesSucceed, "spoilt tail"),
       LogCanary("damage_is_no_end", master::LogRule::kDamageIsNoEnd, "spoilt tail"),
+      LogCanary("tear_is_an_end", master::LogRule::kTearIsAnEnd, "torn tails"),
+      LogCanary("tear_shows_old_sector", master::LogRule::kTearShowsOldSector, "spoilt tail"),
       LogCanary("old_tails_are_detected", master::LogRule::kOldTailsAreDetected, "spoilt tail"),
       LogCanary("first_piece_is_logged", master::LogRule::kFirstPieceIsLogged, "tail of an earlier list"),
   };
