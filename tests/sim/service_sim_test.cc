@@ -237,8 +237,8 @@ TEST_F(ServiceSimulator, SeveralMastersKeepEveryPromise) {
 }
 
 TEST_F(ServiceSimulator, SeveralMastersPassEveryDrill) {
-  const Sums sums = Run(Focus::kMasterDrills, 11);
-  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 11);
+  const Sums sums = Run(Focus::kMasterDrills, 12);
+  EXPECT_EQ(std::ranges::count_if(sums.faults, [](const auto& fault) { return fault.first.starts_with("drill: "); }), 12);
 }
 
 TEST_F(ServiceSimulator, AServerComesBackAfterEveryTimerOfTheMasterHasRunOut) {
@@ -262,12 +262,11 @@ TEST_F(ServiceSimulator, ASeedReplaysExactly) {
 }
 
 TEST(ServiceRegistry, ThereIsACanaryForEveryRule) {
-  // These need a second log, a misconfigured master, a clock that jumps, a term without a batch, an idle log or a look into a standby,
+  // These need a second log, a misconfigured master, a clock that jumps, a term without a batch or a look into a standby,
   // which only tests/replicated_log has.
   const std::set<master::LogRule> elsewhere = {master::LogRule::kTrimIsFenced, master::LogRule::kNamesAreUnique,
       master::LogRule::kSealBeforeReading, master::LogRule::kOpenOnChangedHead, master::LogRule::kWitnessStartsSealed,
-      master::LogRule::kPiecesOfThisEpoch, master::LogRule::kAppliedBytesAreSkipped,
-      master::LogRule::kIdleLogNeedsNoTail, master::LogRule::kIdleNoteBindsWhenSent};
+      master::LogRule::kPiecesOfThisEpoch, master::LogRule::kAppliedBytesAreSkipped};
   const auto log_rule = [](const ServiceCanary& canary) { return canary.options.log_rules.broken; };
   const auto service_rule = [](const ServiceCanary& canary) { return canary.options.service_rules.broken; };
   for (size_t number = 1; number <= RuleCount<master::LogRule>(); ++number) {

@@ -115,6 +115,8 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       LogCanary("damage_is_no_end", master::LogRule::kDamageIsNoEnd, "spoilt tail"),
       LogCanary("tear_is_an_end", master::LogRule::kTearIsAnEnd, "torn tails"),
       LogCanary("tear_shows_old_sector", master::LogRule::kTearShowsOldSector, "spoilt tail"),
+      LogCanary("idle_log_needs_no_tail", master::LogRule::kIdleLogNeedsNoTail, "idle log"),
+      LogCanary("idle_note_binds_when_sent", master::LogRule::kIdleNoteBindsWhenSent, "idle log"),
       LogCanary("old_tails_are_detected", master::LogRule::kOldTailsAreDetected, "spoilt tail"),
       LogCanary("first_piece_is_logged", master::LogRule::kFirstPieceIsLogged, "tail of an earlier list"),
   };

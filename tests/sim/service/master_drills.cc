@@ -17,7 +17,7 @@ void MasterDrills::Run(std::string_view name, uint64_t seed) {
       {"lost replies", &MasterDrills::LoseReplies},   {"no quorum", &MasterDrills::LoseQuorum},
       {"frozen leader", &MasterDrills::FreezeLeader}, {"handover", &MasterDrills::HandOver},
       {"spoilt tail", &MasterDrills::SpoilTail},      {"tail of an earlier list", &MasterDrills::RelistTail},
-      {"torn tails", &MasterDrills::TearTails},
+      {"torn tails", &MasterDrills::TearTails},       {"idle log", &MasterDrills::EndIdleness},
   };
   const Drill* drill =
       name.empty() ? &kDrills[seed % std::size(kDrills)] : std::ranges::find(kDrills, name, &Drill::name);
@@ -149,6 +149,24 @@ void MasterDrills::TearTails() {
   run_(10'000);
   Require(group_.etcd().Head().epoch() > epoch, "torn tails leave no leader");
   leader.Boot();
+}
+
+// Work resumes while the leader notes that it is idle. Then all lose power, and one returns without its tail.
+void MasterDrills::EndIdleness() {
+  ReplicatedMaster& first = group_.AnyStandby();
+  run_(2'000);
+  quiet_(true);
+  for (int ms = 0; ms < 20'000 && group_.etcd().Head().confirmed() != 0; ++ms) run_(1);
+  Require(group_.etcd().Head().confirmed() == 0, "the successor of an idle leader needs a tail");
+  world_.Cut(group_.node(), kEtcd, 100);
+  group_.WriteLargeBatch();
+  quiet_(false);
+  run_(50);
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::LosePower);
+  first.tail().Wipe();
+  first.Boot();
+  run_(7'000);
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::Boot);
 }
 
 void MasterDrills::LoseReplies() {

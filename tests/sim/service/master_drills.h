@@ -16,10 +16,14 @@ namespace cairn::sim::service {
 
 class MasterDrills {
  public:
-  // `run` advances the world. `visit` starts a client that connects and leaves.
+  // `run` advances the world. `visit` starts a client that connects and leaves. `quiet` pauses the others.
   MasterDrills(World* world, MasterGroup* group, std::function<void(int64_t duration_ms)> run,
-               std::function<void()> visit)
-      : world_(*world), group_(*group), run_(std::move(run)), visit_(std::move(visit)) {}
+               std::function<void()> visit, std::function<void(bool)> quiet)
+      : world_(*world),
+        group_(*group),
+        run_(std::move(run)),
+        visit_(std::move(visit)),
+        quiet_(std::move(quiet)) {}
 
   // Without a name, consecutive seeds choose each drill in turn. Needs at least three masters.
   void Run(std::string_view name, uint64_t seed);
@@ -33,6 +37,7 @@ class MasterDrills {
   void SpoilTail();
   void RelistTail();
   void TearTails();
+  void EndIdleness();
   void LoseReplies();
   void LoseQuorum();
   void LoseStandby();
@@ -48,6 +53,7 @@ class MasterDrills {
   MasterGroup& group_;
   const std::function<void(int64_t)> run_;
   const std::function<void()> visit_;
+  const std::function<void(bool)> quiet_;
 };
 
 }  // namespace cairn::sim::service

@@ -21,6 +21,7 @@ class PowerCutDrill {
   void Run() {
     for (int cut = 0; cut < 3 && world_.failure().empty(); ++cut) {
       for (File& file : files_) Reset(file);
+      if (File draft{Kind::kRewritten, "draft"}; !master_knows_) Reset(draft);  // its rename may be lost
       RequireListed({}, "all were rewritten");
       const uint64_t first = world_.Random(files_.size());
       for (size_t i = 0; i < files_.size(); ++i) Change(files_[(first + i) % files_.size()]);
@@ -104,7 +105,8 @@ class PowerCutDrill {
     world_.CountFault("all chunkservers lost power");
     for (const auto& server : cluster_.servers) {
       server->LosePower();
-      world_.At(world_.now() + world_.Between(300, 600), [&server] { server->Boot(); });
+      const int64_t latest = server == cluster_.servers.front() ? 1'200 : 600;
+      world_.At(world_.now() + world_.Between(300, latest), [&server] { server->Boot(); });
     }
     if (world_.Chance(600)) {
       writer_.Crash();
@@ -112,9 +114,14 @@ class PowerCutDrill {
     }
     if (masters_too) CutMasters();
     cluster_.RunFor(600);
+  }
+
+  void AwaitServers(size_t except_first) {
     cluster_.Await("the chunkservers return", 60'000, [&] {
       const auto back = [](const auto& server) { return !server->disk().amnesic(); };
-      return std::ranges::all_of(cluster_.servers, back) ? "" : "one has no epoch floor";
+      return std::ranges::all_of(std::span(cluster_.servers).subspan(except_first), back)
+                 ? ""
+                 : "one has no epoch floor";
     });
   }
 
@@ -181,9 +188,11 @@ class PowerCutDrill {
   }
 
   void Judge() {
+    AwaitServers(/*except_first=*/1);
     const bool appends = world_.Chance(500);
     if (appends)
       As(other_, "an append", [&](const App& app) { return Write(app, "log", {.append = true}, "!"); });
+    AwaitServers(/*except_first=*/0);
     // Before the other files are looked at, so that the master has to find them by itself.
     const bool told = Reports();
     const std::set<InodeId> listed = Listed();

@@ -34,7 +34,7 @@ class Simulation {
     if (cluster_.Has(kRestore) || options.focus == Focus::kVolumes) sites_.emplace_back(&cluster_, "second");
     if (cluster_.group) {
       drills_.emplace(&world_, cluster_.group.get(), [this](int64_t duration_ms) { cluster_.RunFor(duration_ms); },
-                      [this] { cluster_.clients.front()->Visit(); });
+                      [this] { cluster_.clients.front()->Visit(); }, [this](bool quiet) { cluster_.SetQuiet(quiet); });
     }
   }
 
