@@ -120,8 +120,8 @@ Status ListLosses(Context& context, const LossSelection& options) {
       *context.err << "cairn: warning: a power cut has rolled files back; add --rolled-back to list them"
                    << std::endl;
   } else if (found.ranges.empty()) {
-    *context.out << (rolled_back.files.empty() ? LossesText({}) + "\n" : "") << rolled_back.Text()
-                 << std::flush;
+    const std::string text = rolled_back.Text();
+    *context.out << (text.empty() ? LossesText({}) + "\n" : text) << std::flush;
   } else {
     *context.out << LossesText(found.ranges) << (rolled_back.files.empty() ? "\n" : "\n\n")
                  << rolled_back.Text() << std::flush;

@@ -128,7 +128,7 @@ Status Restore(Context& context, RestoreOptions options) {
     if (std::filesystem::exists(options.data) && !std::filesystem::is_empty(options.data, error)) {
       aside = options.data + ".before-restore-" + std::to_string(time(nullptr));
       std::filesystem::rename(options.data, aside, error);
-      if (error) return {StatusCode::kIoError, "move " + options.data + " aside: " + error.message()};
+      if (error) return {StatusCode::kIoError, "move " + options.data + " aside: " + error.message() + "; move its contents elsewhere and repeat"};
       // Backups lack the cluster key. If it is needed and not copied here, the restore says so.
       std::filesystem::create_directory(options.data, aside, error);
       std::filesystem::copy_file(aside + "/cluster-key", options.data + "/cluster-key", error);

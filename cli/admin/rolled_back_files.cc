@@ -79,7 +79,9 @@ std::string RolledBackFiles::Text() const {
         files.size(), files.size() == 1 ? "" : "s");
   }
   if (searching)
-    text += "The master is still looking for files that a power cut has rolled back; ask again later\n";
+    text +=
+        "The master is still looking for files that a power cut has rolled back. Start any chunkserver that "
+        "is down, and ask again\n";
   return text;
 }
 

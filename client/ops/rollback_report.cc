@@ -53,7 +53,7 @@ Status ReportRollbacksBelow(MasterCalls& master, const Caller& caller, InodeId t
   return {
       StatusCode::kIoError,
       fmt::format("{}{} lost, or may have lost, unsynced writes in a power cut; check or rewrite {}. This is "
-                  "reported once; `cairn loss list --rolled-back` has the details",
+                  "reported once; an administrator sees all with `cairn loss list`",
                   pages.front().first_path(), files == 1 ? "" : fmt::format(" and {} more", files - 1),
                   files == 1 ? "it" : "them")};
 }

@@ -14,6 +14,7 @@
 #include "master/state/chunks/rollback_list.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/shown_reader.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 namespace {
@@ -43,15 +44,23 @@ proto::RollbacksResponse RollbackAdmin::AnswerRollbacks(const proto::RollbacksRe
 
 Status RollbackAdmin::FillPage(const proto::RollbacksRequest& request, proto::RollbacksResponse* response) {
   if (request.dismiss() && !deps_.gate.open()) return {StatusCode::kUnavailable, deps_.gate.Reason()};
+  if (FeatureLevel(deps_.meta) < kPowerCutFeatureLevel) {
+    return {StatusCode::kNotSupported,
+            "below feature level 11 no list of rolled-back files is kept, and only `cairn events` names "
+            "some; see `cairn feature-level`"};
+  }
   proto::BrowseRequest browse;
   browse.set_path(request.path().empty() ? "/" : EncodeName(request.path()));
   browse.set_inode(request.inode());
   proto::BrowseResponse top;
   CAIRN_RETURN_IF_ERROR(BrowseSnapshot(ShownReader(deps_.meta), browse, &top));
+  if (top.attr().type() == proto::SYMLINK)
+    return {StatusCode::kNotSupported, top.path() + " is a symbolic link; name its target instead"};
   const RollbackPage page =
       RolledBackFiles(deps_.meta, InodeId(top.attr().inode()), InodeId(request.after()));
   response->set_next(page.next.value());
-  response->set_searching(!deps_.gate.open() || deps_.power_cuts.Searching());
+  response->set_searching(!deps_.gate.open() || deps_.power_cuts.Searching() ||
+                          deps_.power_cuts.AwaitsServer());
   proto::LogCommand command;
   command.mutable_mark_rollbacks()->set_dismiss(true);
   for (const RollbackPage::File& file : page.files) {

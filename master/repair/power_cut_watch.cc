@@ -41,6 +41,10 @@ std::optional<ChunkId> ChunkAtEnd(const MetaReader& meta, InodeId inode) {
   return ChunkAtIndex(meta, inode, (file->size() - 1) / file->chunk_bytes());
 }
 
+bool HoldsAnyChunk(const MetaReader& meta, ServerId id, const ServerInfo& server) {
+  return server.mode != proto::SERVER_REMOVED && !ChunksOfServer(meta, id, ChunkId(), 1).empty();
+}
+
 int MembersUp(const ServerRegistry& servers, const proto::ChunkRecord& record) {
   return static_cast<int>(
       std::ranges::count_if(record.members(), [&](uint32_t id) { return servers.IsUp(ServerId(id)); }));
@@ -106,7 +110,7 @@ void PowerCutWatch::DismissSuspects() {
   if (deps_.time.now() - active_ns_ < kSuspicionNanos || !open_chunks_seen_) return;
   // One that is still down may be the last that a rollback waits for.
   const auto unchecked = [this](const auto& known) {
-    return known.second.mode != proto::SERVER_REMOVED && !deps_.audit.Audited(known.first);
+    return !deps_.audit.Audited(known.first) && HoldsAnyChunk(deps_.meta, known.first, known.second);
   };
   if (std::ranges::any_of(deps_.servers.all(), unchecked)) return;
   for (const auto& [id, suspect] : suspects_) Record(id, suspect.floor, /*checked=*/true);
@@ -117,6 +121,14 @@ bool PowerCutWatch::Searching() const {
   if (suspects_.size() < 2) return false;  // another member has what one has lost
   return deps_.time.now() - active_ns_ < kSearchEchoNanos || !open_chunks_seen_ || !deps_.repair.settled() ||
          deps_.repair.comparing();
+}
+
+bool PowerCutWatch::AwaitsServer() const {
+  const auto& all = deps_.servers.all();
+  if (idle() && std::ranges::any_of(all, [](const auto& known) { return known.second.up; })) return false;
+  return std::ranges::any_of(all, [this](const auto& known) {
+    return !known.second.up && HoldsAnyChunk(deps_.meta, known.first, known.second);
+  });
 }
 
 bool PowerCutWatch::InDoubt(InodeId inode, uint64_t first, uint32_t count) {

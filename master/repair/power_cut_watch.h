@@ -52,6 +52,8 @@ class PowerCutWatch {
   bool idle() const { return suspects_.empty(); }
   // More files may be rolled back without anybody's doing.
   bool Searching() const;
+  // More may be once a server that is down returns.
+  bool AwaitsServer() const;
   // Whether the chunk in which the file ends, or one of [first, first + count), may be about to be rolled
   // back. Starts what decides that.
   bool InDoubt(InodeId inode, uint64_t first = 0, uint32_t count = 0);

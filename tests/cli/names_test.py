@@ -371,6 +371,7 @@ class Tour:
         require(wait_until(lambda: PRINTED in through_pipe(*losses)[1]), "the file is lost")
         self.run("loss list", TOP, shows=FILE, codes=(6,))
         self.run("chunk accept-loss", chunk, "--reason", NAME, shows=FILE, codes=(1,))  # not confirmed
+        self.run("loss dismiss", FILE)
         self.run("loss accept", FILE, "--reason", NAME, "--yes", shows=FILE)
         self.run("events", "-n", "1000")
         self.run("support-bundle", self.directory / "bundle", shows=NAME)

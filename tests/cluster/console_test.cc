@@ -142,7 +142,7 @@ class ConsoleTest : public testing::Test {
 TEST_F(ConsoleTest, EveryPageIsWholeInBothThemesAndOnAPhoneAndAllLinksLeadSomewhere) {
   WriteFiles();
   const std::vector<std::string> pages = {"#/overview", "#/topology", "#/servers", "#/server/1", "#/rebalance", "#/files/projects/atlas",
-                                          "#/files/projects/atlas/run%203.dat", "#/policy/projects", "#/events", "#/sessions", "#/masters", "#/activity"};
+                                          "#/files/projects/atlas/run%203.dat", "#/policy/projects", "#/events", "#/sessions", "#/masters", "#/activity", "#/rollbacks"};
   for (const char* scheme : {"light", "dark"}) {
     browser_->Prefer(scheme);
     for (const auto& [width, height] : {std::pair{1280, 900}, std::pair{360, 740}}) {

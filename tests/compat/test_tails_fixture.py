@@ -102,6 +102,7 @@ def test_tails_keep_their_layout_until_the_level_is_raised(cluster: Group) -> No
 
     fail_over("before")
     assert cluster.feature_level() == 10 and sector_fields() == {bytes(4)}
+    cluster.require_refusal("feature level 11", "loss", "list", "--rolled-back")
     cluster.cairn("feature-level", "raise")
     assert wait_until(lambda: sector_fields() == {b"\0\0\0\1"})
     fail_over("after")

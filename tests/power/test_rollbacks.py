@@ -146,9 +146,25 @@ def test_files_are_named_until_they_are_rewritten_removed_or_dismissed(start, sc
     assert "/removed" in listed(site)
     site.require_refusal("--all", "loss", "dismiss")
     site.require_refusal("empty", "loss", "dismiss", "")
+    site.cairn("snapshot", "create", "/", "after")
     site.cairn("snapshot", "restore", "/", "before", "--yes")
     assert site.json("loss", "list", "--rolled-back") == {"rolled_back": [], "searching": False}
     assert site.json("status")["rolled_back_files"] == "0"
+    site.cairn("snapshot", "restore", "/", "after", "--yes")
+    assert listed(site).keys() == {"/restored", "/published/b", "/unreported", "/removed"}
+
+
+def test_the_list_gives_no_false_all_clear(start):
+    site = start(periodic_sync=False)
+    (site.top / "link").symlink_to(".")
+    (site.top / "file").write_text("lost")
+    site.cut("mount", *site.chunkservers)
+    site.boot("cs1", "cs2")
+    assert not wait_until(lambda: site.attempt("loss", "list", "--rolled-back").returncode != 6, 8, 0.5)
+    assert "No data is lost" not in site.attempt("loss", "list").stdout
+    site.boot()
+    assert listed(site).keys() == {"/file"}
+    site.require_refusal("symbolic link", "loss", "list", "--rolled-back", "/link")
 
 
 def test_many_files_are_listed_without_a_long_round(start):

@@ -169,7 +169,11 @@ bool UpdateInode(Context& c, const WantedTree& tree, InodeId inode, std::string*
   CopyAttributes(wanted->record, &*record);
   if (!is_own_content) {
     KeepSize(&*record);
-    if (!wanted->record.has_rollback()) ForgetRollback(&c.txn(), inode, &*record);
+    ForgetRollback(&c.txn(), inode, &*record);
+    if (wanted->record.has_rollback() && FeatureLevel(c.txn()) >= kPowerCutFeatureLevel) {
+      *record->mutable_rollback() = wanted->record.rollback();
+      record->mutable_rollback()->clear_awaits_writer();
+    }
   }
   record->set_chunk_bytes(wanted->record.chunk_bytes());
   SyncXattrs(c, inode, tree.Xattrs(inode), &*record);

@@ -15,7 +15,7 @@ export default {
   view: ({ data, status, route }) => [
     head("Rolled-back files"),
     h("p", { class: "muted" }, "Rewrite, restore or remove each file, or check it and run cairn loss dismiss."),
-    data.searching && h("p", { class: "note warn" }, "The master is still looking for more."),
+    data.searching && h("p", { class: "note warn" }, "The master is still looking for more. Start any chunkserver that is down."),
     flushCard("After a power cut", f.plural(status.rolled_back_files, "file"),
       table(columns, data.rolled_back.map(row), "No files")),
     h("div", { class: "row between" },
