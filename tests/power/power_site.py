@@ -9,14 +9,16 @@
 The boot id belongs to the mount namespace, so a process runs one site at a time.
 """
 
+import ctypes
 import json
 import os
 import signal
 import uuid
 
-from cluster import Cluster, attempt, run, wait_until
+from cluster import Cluster, run, wait_until
 from power_disk import Disk
 
+MNT_FORCE, MNT_DETACH = 1, 2
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 EXIT_USAGE, EXIT_FOUND = 2, 6
 
@@ -76,17 +78,18 @@ class PowerSite(Cluster):
         pids = [self.pid(part) for part in running]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
-        for pid in pids:  # so that none sees its disk fail
-            self.freeze(pid)
+        for part in running - self.mounts.keys():  # so that none sees its disk fail
+            self.freeze(self.pid(part))
         for part in parts & self.disks.keys():
             self.disks[part].cut()
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
+        # A thread that invalidates a dirty page waits for its own dead process, unless the mount is aborted.
+        for part in parts & self.mounts.keys():
+            ctypes.CDLL(None).umount2(bytes(self.directory / part), MNT_FORCE | MNT_DETACH)
         assert wait_until(lambda: running.isdisjoint(self.running()), pause_s=0.01), self.running()
         for part in parts:
             (self.directory / "run" / f"{part}.pid").unlink(missing_ok=True)
-            if part in self.mounts:
-                attempt("umount", "--lazy", self.directory / part)
         self.off |= parts
 
     def boot(self, *parts):
