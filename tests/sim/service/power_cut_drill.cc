@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -108,7 +109,8 @@ class PowerCutDrill {
       const int64_t latest = server == cluster_.servers.front() ? 1'200 : 600;
       world_.At(world_.now() + world_.Between(300, latest), [&server] { server->Boot(); });
     }
-    if (world_.Chance(600)) {
+    writer_died_ = world_.Chance(600);
+    if (writer_died_) {
       writer_.Crash();
       writer_.Boot();
     }
@@ -187,9 +189,22 @@ class PowerCutDrill {
     return false;
   }
 
+  // What a client without a cache is shown, as the next rsync would be.
+  std::optional<uint64_t> FirstSizeOf(const std::string& name) {
+    std::optional<uint64_t> size;
+    if (!writer_died_) return size;
+    As(writer_, "a stat of " + name, [&](const App& app) {
+      const auto entry = app.client.Lookup(app.caller, site_.directory, name);
+      if (entry.ok()) size = entry->attr.size;
+      return entry.status();
+    });
+    return size;
+  }
+
   void Judge() {
     AwaitServers(/*except_first=*/1);
     const bool appends = world_.Chance(500);
+    const std::optional<uint64_t> shown = appends ? std::nullopt : FirstSizeOf("log");
     if (appends)
       As(other_, "an append", [&](const App& app) { return Write(app, "log", {.append = true}, "!"); });
     AwaitServers(/*except_first=*/0);
@@ -207,6 +222,8 @@ class PowerCutDrill {
           fmt::format("{} has {} bytes, {} of them zeros; {} were synced and {} closed", file.name,
                       found.size(), std::ranges::count(found, '\0'), file.before.size(), file.after.size());
       if (!Allowed(file, found)) return world_.Fail("power cut: " + facts);
+      if (file.kind == Kind::kAppended && shown && *shown != found.size())
+        return world_.Fail(fmt::format("power cut: a stat gave {} bytes, but {}", *shown, facts));
       if (found == file.after || !master_knows_) continue;
       world_.Mark("a power cut rolled a file back");
       if (!listed.contains(file.inode)) return world_.Fail("power cut: it is not listed that " + facts);
@@ -235,6 +252,7 @@ class PowerCutDrill {
                            {Kind::kAppended, "log"}};
   int contents_ = 0;
   bool master_knows_ = true;
+  bool writer_died_ = false;
 };
 
 }  // namespace
