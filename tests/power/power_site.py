@@ -15,7 +15,7 @@ import os
 import signal
 import uuid
 
-from cluster import Cluster, run, wait_until
+from cluster import Cluster, attempt, run, wait_until
 from power_disk import Disk
 
 MNT_FORCE, MNT_DETACH = 1, 2
