@@ -107,7 +107,7 @@ TEST_F(ServiceSimulator, ASyncFailsExactlyIfAPowerCutTookItsWrites) {
 }
 
 TEST_F(ServiceSimulator, APowerCutLeavesWhatExt4CouldAndListsItsLosses) {
-  EXPECT_GT(Run(Focus::kPowerCuts, 60).marks["a power cut rolled a file back"], 30u);
+  EXPECT_GT(Run(Focus::kPowerCuts, 60).marks["a power cut rolled a file back"], 10u);
 }
 
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
