@@ -152,6 +152,8 @@ PowerCutWatch::Copy PowerCutWatch::CopyAt(ServerId server, ChunkId chunk, Epoch 
   if (!deps_.servers.IsUp(server))
     return deps_.time.now() - returned_ns_ < kBootSpreadNanos ? Copy::kAwaited : Copy::kAbsent;
   if (deps_.audit.Find(chunk, server) != nullptr) return Copy::kAbsent;
+  // It may have died with the others, and its heartbeat is not yet overdue.
+  if (suspects_.size() > 1 && deps_.servers.Find(server)->heard_ns < returned_ns_) return Copy::kAwaited;
   const auto suspect = suspects_.find(server);
   if (suspect == suspects_.end() || suspect->second.floor <= sealed || deps_.audit.Audited(server))
     return Copy::kPresent;

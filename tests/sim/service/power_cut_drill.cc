@@ -192,10 +192,7 @@ class PowerCutDrill {
   // What a client without a cache is shown, as the next rsync would be.
   std::optional<uint64_t> FirstSizeOf(const std::string& name) {
     std::optional<uint64_t> size;
-    if (!writer_died_ || !world_.failure().empty()) return size;
-    // The master counts on a dead server until its heartbeats are overdue.
-    const auto& late = cluster_.servers.front();
-    if (late->disk().amnesic() && cluster_.masters.core()->parts().servers.IsUp(late->id())) return size;
+    if (!writer_died_) return size;
     As(writer_, "a stat of " + name, [&](const App& app) {
       const auto entry = app.client.Lookup(app.caller, site_.directory, name);
       if (entry.ok()) size = entry->attr.size;
