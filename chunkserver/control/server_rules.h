@@ -10,6 +10,7 @@ namespace cairn::chunkserver {
 enum class ServerRule : uint8_t {
   kNone,
   kForgottenIsClosed,  // no writer begins in epochs about which the master has asked
+  kStartAwaitsMaster,  // no writer is served before the master could give a disk that was read-only its floor
 };
 
 struct ServerRules {

@@ -164,6 +164,8 @@ class ChunkStore {
   // The highest floor that was set: a replica whose accepted epoch is below it may lack what it confirmed before.
   virtual Epoch epoch_floor() const = 0;
   virtual bool failed() const = 0;
+  // It has failed, but only for changes: queries and reads go on.
+  virtual bool read_only() const { return false; }
   virtual Status failure() const = 0;
   virtual StoreUsage Usage() const = 0;
 

@@ -68,6 +68,7 @@ struct ReplicaInfo {
   bool corrupt = false;  // holds at least one block that failed its checksum
   bool missed = false;   // with corrupt: records of it were lost, any block may be old. Not in frames of the data plane
   Lineage lineage = {};  // not in frames of the data plane
+  bool read_only = false;  // its disk serves reads, but records nothing. Not in frames of the data plane
   bool operator==(const ReplicaInfo&) const = default;
 };
 

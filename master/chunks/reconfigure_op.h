@@ -9,6 +9,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -56,6 +57,8 @@ class ReconfigureOp final : public Operation {
   void Perform(replication::ReconfigureAction action);
   void Command(ServerId server, proto::ChunkCommand command, int64_t timeout_ms,
                std::function<void(replication::Reconfiguration&, const CommandOutcome&)> answer);
+  void OnFenced(ServerId server, const CommandOutcome& outcome);
+  void HearReadOnlyMembers();
   void OnActivate(const replication::Activate& activate);
   void TellWriter();
   Progress Finish(const Status& status);
@@ -76,6 +79,7 @@ class ReconfigureOp final : public Operation {
   std::unique_ptr<replication::Reconfiguration> procedure_;
   std::set<ServerId> concerned_;  // by any attempt
   std::set<ServerId> corrupt_;    // began with bad blocks
+  std::map<ServerId, replication::ReplicaInfo> read_only_;  // answers that this attempt has not needed yet
   std::pair<Stamp, uint64_t> allocated_;  // the bytes without holes of a member that began there
   std::optional<std::vector<ServerId>> given_up_;  // down when the loss was accepted
   std::optional<uint64_t> length_without_room_;

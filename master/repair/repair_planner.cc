@@ -31,6 +31,8 @@ std::string ConditionName(ReplicaCondition condition) {
       return "corrupt";
     case ReplicaCondition::kDown:
       return "unreachable";
+    case ReplicaCondition::kReadOnly:
+      return "read-only";
   }
   return "unknown";
 }

@@ -29,6 +29,7 @@ enum class ReplicaCondition : uint8_t {
   kMissing,  // its server is up and does not have it
   kCorrupt,  // holds a block that failed its checksum
   kDown,     // its server is down; what it carries is what was last known
+  kReadOnly,  // carries the sealed stamp on a read-only disk: a source, which has to be replaced
 };
 std::string ConditionName(ReplicaCondition condition);
 
