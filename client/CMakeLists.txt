@@ -20,7 +20,7 @@ cairn_library(cairn_client_convert
   DEPS cairn_request_traits cairn_proto cairn_common)
 cairn_library(cairn_client_session
   SOURCES
-    session/session.cc
+    session/master_clock.cc session/session.cc
     session/session_stream.cc
   DEPS cairn_client_convert cairn_client_data cairn_client_base cairn_discovery cairn_proto cairn_daemon cairn_common)
 cairn_library(cairn_client_frames

@@ -72,6 +72,9 @@ enum class ServiceRule : uint8_t {
   kPreallocationStays,  // and what ftruncate added, which stays (commit_tracker.cc)
   kPowerCutIsRecorded,  // so that files whose writer died with the servers are listed too (power_cut_watch.cc)
   kRollbackIsAwaited,   // nobody is shown a size that a rollback is about to change (power_cut_watch.cc)
+  // Times.
+  kWritesUseMasterClock,  // a write is not older than what the master stamped before it (master_clock.cc)
+  kTimesCoverChunks,      // a recovery keeps the committed mtime of a closed file (commit_tracker.cc)
   // Cold data.
   kStripeIsVerified,     // a stripe is decoded and compared before it replaces replicas (cooler.cc)
   kWritersBeatCooling,   // a stripe is discarded if its chunk was written meanwhile (cooler.cc)

@@ -382,7 +382,10 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   if (!ready.ok()) return Fail(flags, ready);
   daemon.WaitForShutdown();
   CAIRN_LOG(Info, "shutting down");
-  auto stopped = std::async(std::launch::async, [&server] { (*server)->Stop(); });
+  auto stopped = std::async(std::launch::async, [&server] {
+    (*server)->CollectTimes();
+    (*server)->Stop();
+  });
   if (stopped.wait_for(std::chrono::seconds(45)) != std::future_status::ready) {
     CAIRN_LOG(Error, "a backup or a disk holds up the stop, so the master ends without it; nothing acknowledged is lost");
     cairn::FlushLog();

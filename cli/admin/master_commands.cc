@@ -48,6 +48,8 @@ Status ListSessions(Context& context, bool with_leases) {
                                 session.last_renewal_ms(), session.read_leases(), session.write_leases(),
                                 session.open_orphans(), Printable(session.client_name() + version));
     if (!session.ending().empty()) *context.out << fmt::format("{:>10} is ending: {}\n", "", Printable(session.ending()));
+    if (const double skew_s = static_cast<double>(session.clock_skew_ms()) / 1000; std::abs(skew_s) > 2)
+      *context.out << fmt::format("{:>10} its clock is {:.1f} s {} the master's\n", "", std::abs(skew_s), skew_s < 0 ? "behind" : "ahead of");
     if (session.courtesy())
       *context.out << fmt::format("{:>10} courtesy session: keeps what nobody else needs for another {} s\n", "", session.courtesy_left_ms() / 1000);
     for (const uint64_t inode : session.write_lease_inodes())

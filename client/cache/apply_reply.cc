@@ -148,8 +148,8 @@ void LeaseCache::StoreAttrLocked(const proto::Attr& attr) {
   // Listings wait for no lease: an answer from before the master was told of what was written may come after it.
   if (node->written) {
     node->attr.size = node->written->size;
-    if (node->written->mtime) node->attr.mtime = *node->written->mtime;
-    node->attr.ctime = std::max(node->attr.ctime, node->attr.mtime);
+    node->attr.mtime = node->written->mtime.value_or(node->attr.mtime);
+    node->attr.ctime = std::max(node->attr.ctime, node->written->mtime.value_or(TimeSpec{}));
   }
   if (node->held) node->held->ApplyTo(&node->attr);
   node->has_attr = true;

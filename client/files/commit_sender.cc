@@ -62,6 +62,8 @@ void CommitSender::Complete(const FilePtr& file, PendingCommit* commit) {
     commit->writers = file->writers;
     file->writers_told = true;
   }
+  // A write that is under way may have sent mutations, and not set the mtime yet.
+  if (file->handles != 0 || file->written) commit->timed_chunks.clear();
   commit->held = std::exchange(file->held, std::nullopt);
   if (commit->held && commit->held->add_mode != 0) {
     ++file->rights_under_way;

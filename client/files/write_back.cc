@@ -134,7 +134,7 @@ std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Roun
         continue;
       }
       commits_->Take(file, &item.commit);
-      if (item.commit.empty()) continue;
+      if (item.commit.empty() && (!everything || item.commit.timed_chunks.empty())) continue;
       items.push_back(std::move(item));
       taken.push_back({*std::move(use), std::move(order)});
     }

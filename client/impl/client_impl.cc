@@ -74,7 +74,12 @@ ClientImpl::ClientImpl(ClientParts parts)
       write_timeout_ms_(parts.options.write_timeout_ms),
       workers_(std::make_unique<Scheduler>(kRecallThreads)),
       events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &commits_,
-              &syncs_, workers_.get(), &capabilities_, parts.servers),
+              &syncs_, workers_.get(), &capabilities_, parts.servers,
+              [this] {
+                const InterruptScope scope([this] { return shutdown_.stopping() || !session_.Connected(); });
+                write_back_.CommitEverything();
+                session_.SayTimesTold();
+              }),
       cache_(
           parts.options.max_leases, parts.clock, [this] { return session_.ValidUntilNanos(); },
           parts.service_rules),
@@ -92,7 +97,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       holds_(&master_, &files_),
       gate_(&session_, &cache_, &master_, &files_, parts.clock, parts.options.request_timeout_ms),
       kernel_(&cache_, &files_, parts.listener, parts.rules),
-      access_times_(&session_, &cache_, &kernel_, parts.clock, parts.options.access_times),
+      access_times_(&session_, &cache_, &kernel_, session_.master_clock(), parts.options.access_times),
       commits_(&session_, &cache_, &shutdown_, &written_, &files_, parts.options.request_timeout_ms),
       lowering_(&session_, &cache_, &shutdown_, &written_, &files_, &kernel_, &access_times_, &commits_,
                 workers_.get(), parts.clock, parts.write_back_files),
@@ -116,11 +121,13 @@ ClientImpl::ClientImpl(ClientParts parts)
       syncs_(&session_, &cache_, &master_, &written_, &files_, &handles_, &gate_, &commits_, &lowering_,
              parts.rules, parts.options.request_timeout_ms),
       writes_(&session_, &cache_, &master_, &written_, &handles_, &gate_, &kernel_, &lowering_, &syncs_,
-              parts.clock, parts.rules, parts.options.request_timeout_ms, std::move(parts.send_held)),
-      copies_(&written_, &handles_, &gate_, &access_times_, &lowering_, &reads_, &writes_, parts.clock),
+              session_.master_clock(), parts.rules, parts.options.request_timeout_ms,
+              std::move(parts.send_held)),
+      copies_(&written_, &handles_, &gate_, &access_times_, &lowering_, &reads_, &writes_,
+              session_.master_clock()),
       attribute_writer_(&session_, &cache_, &master_, &written_, &files_, &handles_, &holds_, &gate_,
-                        &access_times_, &commits_, &lowering_, &attributes_, &writes_, parts.clock,
-                        parts.options.request_timeout_ms),
+                        &access_times_, &commits_, &lowering_, &attributes_, &writes_,
+                        session_.master_clock(), parts.options.request_timeout_ms),
       opens_(&session_, &cache_, &master_, &written_, &files_, &handles_, &holds_, &access_times_, &lowering_,
              &purger_, &attributes_, &lookups_, &writes_, parts.rules, parts.options.request_timeout_ms),
       mount_sync_(&shutdown_, &master_, &written_, &access_times_, &write_back_, parts.counters,
@@ -129,7 +136,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       trash_(&master_),
       policies_(&master_),
       records_({this, &session_, &cache_, &master_, &written_, &handles_, &gate_, &lowering_, &pacer_,
-                &syncs_, &writes_, parts.clock, parts.service_rules}) {}
+                &syncs_, &writes_, session_.master_clock(), parts.service_rules}) {}
 
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
   if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;

@@ -20,7 +20,7 @@ SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable
                              LeaseGate* gate, KernelInvalidator* kernel, RecallHandler* recalls,
                              LeasePurger* purger, LeaseEvictor* evictor, CommitSender* commits,
                              SyncOps* syncs, Scheduler* workers, CapabilityLink* capabilities,
-                             ServerDirectory* servers)
+                             ServerDirectory* servers, std::function<void()> tell_times)
     : cache_(cache),
       locks_(locks),
       files_(files),
@@ -34,7 +34,8 @@ SessionEvents::SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable
       syncs_(syncs),
       workers_(workers),
       capabilities_(capabilities),
-      servers_(servers) {}
+      servers_(servers),
+      tell_times_(std::move(tell_times)) {}
 
 ResumeClaims SessionEvents::Claims(bool resuming) {
   ResumeClaims claims;
@@ -133,6 +134,8 @@ void SessionEvents::OnCommandsLost() {
     if (file.synced_changes != file.data_changes) ++file.master_losses;
   });
 }
+
+void SessionEvents::OnMasterStopping() { workers_->Run(tell_times_); }
 
 void SessionEvents::OnCapabilities(const proto::Capabilities& capabilities, bool renewal) {
   capabilities_->Take(capabilities);

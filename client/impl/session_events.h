@@ -30,7 +30,7 @@ class SessionEvents final : public SessionObserver {
   SessionEvents(LeaseCache* cache, LockClient* locks, OpenFileTable* files, OpenHolds* holds, LeaseGate* gate,
                 KernelInvalidator* kernel, RecallHandler* recalls, LeasePurger* purger, LeaseEvictor* evictor,
                 CommitSender* commits, SyncOps* syncs, Scheduler* workers, CapabilityLink* capabilities,
-                ServerDirectory* servers);
+                ServerDirectory* servers, std::function<void()> tell_times);
 
   ResumeClaims Claims(bool resuming) override;
   void OnReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) override;
@@ -42,6 +42,7 @@ class SessionEvents final : public SessionObserver {
   void OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) override;
   void OnSessionLost() override;
   void OnCommandsLost() override;
+  void OnMasterStopping() override;
   void OnCapabilities(const proto::Capabilities& capabilities, bool renewal) override;
   void OnAccessed(const proto::AccessedOp& accessed) override;
   void OnLockNotice(const proto::Notice& notice) override;
@@ -62,6 +63,7 @@ class SessionEvents final : public SessionObserver {
   Scheduler* const workers_;
   CapabilityLink* const capabilities_;
   ServerDirectory* const servers_;
+  const std::function<void()> tell_times_;     // blocks
   std::unordered_set<uint64_t> claimed_open_;  // LeaseClaim.open in the last Hello
   std::vector<InodeId> claimed_writes_;
 };

@@ -90,7 +90,14 @@ Status MountSync::SyncAll(const SyncFileFn& sync_file) {
   shutdown_->LimitWaits(write_timeout_ms_ + kReasonMs);
   const std::vector<FilePtr> files = written_->Files();
   std::vector<Status> flushed;
-  FlushWritten(files, &flushed);
+  {
+    // The times do not wait for the disks: a shutdown may take the chunkservers or the network away.
+    const std::jthread times([this] {
+      const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+      write_back_->CommitEverything();
+    });
+    FlushWritten(files, &flushed);
+  }
   Status told;
   {
     const InterruptScope scope([this] { return shutdown_->GaveUp(); });

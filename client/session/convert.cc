@@ -198,6 +198,11 @@ void FillCommit(const PendingCommit& commit, proto::InodeCommit* out) {
   out->mutable_overwritten()->set_end(commit.overwritten_end);
   if (commit.preallocated_bytes) out->set_preallocated_bytes(*commit.preallocated_bytes);
   out->set_rewritten_bytes(commit.rewritten_bytes);
+  for (const auto& [chunk, seq] : commit.timed_chunks) {
+    proto::TimedChunk* timed = out->add_timed_chunks();
+    timed->set_chunk(chunk.value());
+    timed->set_seq(seq);
+  }
   if (ctime) *out->mutable_ctime() = ToProto(*ctime);
   for (const SealedChunk& seal : commit.seals) {
     proto::ChunkSeal* item = out->add_seals();

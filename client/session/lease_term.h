@@ -66,6 +66,8 @@ class LeaseTerm {
     valid_until_ns_.store(until_ns, std::memory_order_release);
     return true;
   }
+  // Of the oldest renewal without an answer, if waiting().
+  int64_t oldest_sent_ns() const { return sent_.begin()->second.sent_ns; }
   // The newest renewal; 0 before the first.
   uint64_t last_sent() const { return next_number_ - 1; }
   // What the next renewal promises.

@@ -38,6 +38,7 @@
 
 #include "client/session/data_meter.h"
 #include "client/session/lease_term.h"
+#include "client/session/master_clock.h"
 #include "client/session/recall_answers.h"
 #include "client/session/session_rights.h"
 #include "client/session/stream.h"
@@ -101,6 +102,8 @@ class SessionObserver {
   virtual void OnSessionLost() = 0;
   // The master lost changes of this client for good. Comes before any answer of the new master.
   virtual void OnCommandsLost() {}
+  // Notice.stopping, which Session::SayTimesTold answers.
+  virtual void OnMasterStopping() {}
   // File locks: decided, lost, or to be given back; and what to claim when the session is resumed.
   virtual void OnLockNotice(const proto::Notice&) {}
   virtual void AddLockClaims(proto::Hello*) {}
@@ -173,6 +176,9 @@ class Session {
   int64_t write_timeout_ms() const { return write_timeout_ms_.load(std::memory_order_relaxed); }
   const SessionRights& rights() const { return rights_; }
   DataMeter& meter() { return meter_; }
+  // For the times of files.
+  const Clock* master_clock() const { return &master_clock_; }
+  void SayTimesTold();
   bool bandwidth_limits() const { return bandwidth_limits_.load(std::memory_order_relaxed); }
   bool takes_modes() const { return takes_modes_.load(std::memory_order_relaxed); }
   std::string cluster_id() const;
@@ -224,7 +230,7 @@ class Session {
   // Takes over the commands that are not on the master's disk yet, and forgets those that are.
   void Keep(proto::MasterMessage& message);
   void HandleReply(proto::Reply& reply);
-  void HandleRenewed(const proto::RenewReply& reply);
+  void HandleRenewed(const proto::RenewReply& reply, int64_t wall_ns);
   void FailForLostSession();
   // With mu_ held. The keeper cannot give up a dead stream while it is itself blocked in writing to it.
   void CancelBlockedWrite();
@@ -261,6 +267,7 @@ class Session {
   std::atomic<int64_t> write_timeout_ms_{10'000};
   SessionRights rights_;
   DataMeter meter_;
+  MasterClock master_clock_{clock_, options_.rules};
   std::atomic<bool> bandwidth_limits_{false};
   std::atomic<bool> takes_modes_{false};
   std::atomic<uint64_t> newest_index_{0};  // of the mutations answered
@@ -296,6 +303,8 @@ class Session {
   SteadyTime oldest_renewal_{};           // of those not answered
   SteadyTime next_renewal_{};
   bool renew_now_ = false;
+  bool times_told_ = false;    // for the next renewal
+  int64_t clock_skew_ms_ = 0;  // at the last renewal's answer
   bool paused_ = false;
   bool several_masters_ = false;
   uint64_t session_ = 0;

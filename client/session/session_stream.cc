@@ -169,6 +169,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     stream->Cancel();
     return status.WithContext("master " + address);
   }
+  master_clock_.Answered(answer.wall_ns(), sent_ns);
   observer_->OnServers(reply.servers());
   bool restarted = false;
   {
@@ -289,6 +290,7 @@ void Session::Keep(proto::MasterMessage& message) {
 
 void Session::HandleMessage(proto::MasterMessage& message) {
   finder_.Heard();
+  master_clock_.Heard(message.wall_ns());
   Keep(message);
   if (message.durable_index() > durable_index_.load(std::memory_order_relaxed)) {
     durable_index_.store(message.durable_index(), std::memory_order_relaxed);
@@ -299,7 +301,7 @@ void Session::HandleMessage(proto::MasterMessage& message) {
       HandleReply(*message.mutable_reply());
       break;
     case proto::MasterMessage::kRenewReply:
-      HandleRenewed(message.renew_reply());
+      HandleRenewed(message.renew_reply(), message.wall_ns());
       break;
     case proto::MasterMessage::kRecall:
       observer_->OnRecall(message.recall());
@@ -307,6 +309,7 @@ void Session::HandleMessage(proto::MasterMessage& message) {
     case proto::MasterMessage::kNotice:
       if (message.notice().has_reconfigured()) observer_->OnReconfigured(message.notice().reconfigured());
       if (message.notice().has_accessed()) observer_->OnAccessed(message.notice().accessed());
+      if (message.notice().stopping()) observer_->OnMasterStopping();
       if (message.notice().fork_advancing()) ++fork_advances_;
       if (message.notice().recall_advancing() || message.notice().fork_advancing()) {
         std::lock_guard lock(mu_);
@@ -349,11 +352,14 @@ void Session::HandleReply(proto::Reply& reply) {
   call->done_cv.notify_all();  // without the lock: who is woken takes it first
 }
 
-void Session::HandleRenewed(const proto::RenewReply& reply) {
+void Session::HandleRenewed(const proto::RenewReply& reply, int64_t wall_ns) {
   bandwidth_limits_.store(reply.bandwidth_limits(), std::memory_order_relaxed);
   if (reply.servers_size() > 0) observer_->OnServers(reply.servers());
   std::lock_guard lock(mu_);
+  const int64_t asked_ns = term_.waiting() ? term_.oldest_sent_ns() : 0;
   if (!term_.Renewed(reply.number(), clock_->NowNanos())) return;
+  master_clock_.Answered(wall_ns, asked_ns);
+  clock_skew_ms_ = master_clock_.SkewNanos() / kNanosPerMilli;
   answers_.Confirmed(reply.number());
   answered_renewal_ = reply.number();
   if (several_masters_) SetRenewalInterval(std::max<int64_t>(kWatchfulRenewalMs, reply.interval_ms()));
@@ -371,12 +377,21 @@ void Session::EnqueueRenew(SteadyTime now) {
   if (!term_.waiting()) oldest_renewal_ = now;
   message->mutable_renew()->set_number(term_.Sent(clock_->NowNanos()));
   if (options_.brief_leases) message->mutable_renew()->set_brief_term_ms(static_cast<uint32_t>(term_.brief_ms()));
+  message->mutable_renew()->set_clock_skew_ms(clock_skew_ms_);
+  message->mutable_renew()->set_times_told(std::exchange(times_told_, false));
   leases_used_ = false;
   for (const std::string& address : finder_.Unreached()) message->mutable_renew()->add_unreached_masters(address);
   meter_.Report(message.get());
   queue_.push_back({std::move(message), nullptr});
   next_renewal_ = now + milliseconds(renewal_ms_);
   renew_now_ = false;
+}
+
+void Session::SayTimesTold() {
+  std::lock_guard lock(mu_);
+  times_told_ = true;
+  next_renewal_ = steady_clock::now();
+  keeper_wake_.notify_all();
 }
 
 void Session::KeeperMain() {

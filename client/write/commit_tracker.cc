@@ -59,6 +59,7 @@ void CommitTracker::ForgetRemovedChunks() {
 }
 
 PendingCommit CommitTracker::Take() {
+  constexpr size_t kMaxTimedChunks = 64;
   PendingCommit commit = std::exchange(commit_, {});
   for (const auto& [chunk, stamp] : std::exchange(durable_, {})) commit.durable.push_back({chunk, stamp});
   // The master is not told of a length whose bytes may still be lost: others would read zeros there.
@@ -74,6 +75,13 @@ PendingCommit CommitTracker::Take() {
   commit.preallocated_bytes = preallocated_bytes_;
   if (!rules_.Hold(ServiceRule::kLostEndIsCut)) commit.preallocated_bytes.reset();
   if (clean) commit.rewritten_bytes = rewritten_bytes_;
+  if (!clean || !rules_.Hold(ServiceRule::kTimesCoverChunks)) return commit;
+  for (const uint64_t index : chunks_.open()) {
+    if (commit.timed_chunks.size() == kMaxTimedChunks) break;
+    const ChunkState& chunk = chunks_.at(index);
+    if (chunk.writer != nullptr && !chunk.writer->never_begun())
+      commit.timed_chunks.emplace_back(chunk.place.chunk, chunk.writer->last_seq());
+  }
   return commit;
 }
 

@@ -50,6 +50,7 @@ struct PendingCommit {
   uint64_t overwritten_end = 0;
   std::optional<uint64_t> preallocated_bytes = 0;
   uint64_t rewritten_bytes = 0;
+  std::vector<std::pair<ChunkId, uint64_t>> timed_chunks = {};
 };
 // What the seals of a commit add to the space that the master counts, in bytes.
 inline int64_t AllocatedChange(const PendingCommit& commit) {

@@ -52,6 +52,7 @@ bool SessionAdmin::FillSessions(bool with_leases, proto::SessionsResponse* respo
     status->set_session(id.value());
     status->set_client_name(EncodeName(session.client_name));
     status->set_client_version(EncodeName(session.client_version));
+    status->set_clock_skew_ms(session.clock_skew_ms);
     status->set_last_renewal_ms(
         session.missing ? 0
                         : static_cast<uint64_t>((deps_.time.now() - session.renewed_ns) / kNanosPerMilli));

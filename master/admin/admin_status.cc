@@ -283,6 +283,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
                           (server.in_maintenance() ? ", in maintenance" : ""));
   }
   AddServerFindings(deps_.servers, deps_.sessions, response);
+  AddClockFindings(deps_.sessions, deps_.options.clock_skew_warning_ms, response);
   AddPeerFindings(deps_.servers, deps_.time.now(), response);
   deps_.health.silent_writers().AddFindings(response);
   AddPolicyFindings(response);

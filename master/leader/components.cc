@@ -71,7 +71,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       leases(LeaseOptionsOf(options)),
       mint({meta, capability_keys, leases}),
       to_sessions(
-          {outbox, pipeline, mint, sessions, servers, std::bind_front(&CreditTable::Attach, &credits)}),
+          {time, outbox, pipeline, mint, sessions, servers, std::bind_front(&CreditTable::Attach, &credits)}),
       broker({options, time, metrics, scheduler, outbox, meta, ids, sessions, leases,
               [this](InodeId inode) {
                 return forgotten.About(inode).has_value() || recoveries.Cutting(inode) ||

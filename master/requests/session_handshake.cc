@@ -161,6 +161,7 @@ void SessionHandshake::RunTail() {
 void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello,
                               uint32_t lost_commands, const ClaimScreen::Job* screened) {
   proto::MasterMessage message;
+  message.set_wall_ns(deps_.time.wall());
   proto::HelloReply* reply = message.mutable_hello_reply();
   reply->set_cluster_id(deps_.identity.cluster_id);
   reply->set_lost_commands(lost_commands);

@@ -141,6 +141,8 @@ void SessionMessages::OnRequest(Session& session, proto::Request& request) {
 void SessionMessages::OnRenew(Session& session, const proto::Renew& renew) {
   constexpr size_t kMaxUnreached = 16;
   constexpr size_t kMaxAddressBytes = 300;
+  session.clock_skew_ms = renew.clock_skew_ms();
+  if (renew.times_told()) session.owes_times = false;
   session.unreached_masters.clear();
   for (const std::string& address : renew.unreached_masters()) {
     if (session.unreached_masters.size() < kMaxUnreached) session.unreached_masters.push_back(address.substr(0, kMaxAddressBytes));

@@ -19,6 +19,7 @@
 #include "master/service/peer_channel.h"
 #include "master/service/reception.h"
 #include "master/service/services.h"
+#include "master/service/serving_term.h"
 #include "master/service/utf8_responses.h"
 
 namespace cairn::master {
@@ -163,6 +164,10 @@ MasterServer::~MasterServer() { Stop(); }
 int MasterServer::port() const { return state_->reception->port(); }
 int MasterServer::console_port() const { return state_->console == nullptr ? 0 : state_->console->port(); }
 std::string MasterServer::cluster_id() const { return state_->leadership->Probe().cluster_id(); }
+
+void MasterServer::CollectTimes() {
+  if (const auto term = state_->context.term.Borrow()) term->CollectTimes();
+}
 
 void MasterServer::Stop() {
   State& state = *state_;

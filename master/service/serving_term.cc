@@ -17,6 +17,23 @@ constexpr size_t kIdleReceiveBytes = size_t{16} << 20;
 constexpr int64_t kTermTickNanos = 50 * kNanosPerMilli;
 constexpr std::chrono::milliseconds kLastAnswers(300);
 constexpr std::chrono::milliseconds kCommitPoll(20);
+constexpr std::chrono::seconds kLastTimes(2);
+
+// Whether an answer is awaited. While one writer is late the others go on writing, so they are asked again.
+bool AskForTimes(Components& parts, bool first) {
+  std::vector<Session*> writers;
+  for (const auto& [id, session] : parts.sessions.all()) {
+    if (session.channel != nullptr && parts.leases.WriteLeaseCount(id) != 0)
+      writers.push_back(parts.sessions.Find(id));
+  }
+  if (!first && std::ranges::none_of(writers, &Session::owes_times)) return false;
+  proto::MasterMessage notice;
+  notice.mutable_notice()->set_stopping(true);
+  for (Session* writer : writers) {
+    if (!std::exchange(writer->owes_times, true)) parts.to_sessions.Send(writer->id, notice);
+  }
+  return !writers.empty();
+}
 
 }  // namespace
 
@@ -52,6 +69,18 @@ Status ServingTerm::Start(const proto::MasterDirectory& directory) {
   core_.loop()->Post([this] { connections_.StartSweep(); });
   WakeCore();
   return Status::Ok();
+}
+
+void ServingTerm::CollectTimes() {
+  const auto deadline = std::chrono::steady_clock::now() + kLastTimes;
+  for (bool first = true; leads() && std::chrono::steady_clock::now() < deadline; first = false) {
+    const auto owed = std::make_shared<std::promise<bool>>();
+    auto answer = owed->get_future();
+    const auto ask = [owed, first, &parts = leader_->parts()] { owed->set_value(AskForTimes(parts, first)); };
+    if (!leader_->inbox().Post(ask) || answer.wait_until(deadline) != std::future_status::ready) return;
+    if (!answer.get()) return;
+    std::this_thread::sleep_for(kCommitPoll);
+  }
 }
 
 void ServingTerm::Stop() {

@@ -48,6 +48,9 @@ class ServingTerm {
   ServingTerm& operator=(const ServingTerm&) = delete;
 
   Status Start(const proto::MasterDirectory& directory);
+  // Asks the writers for the sizes and times that only they know, and waits for at most two seconds. When all
+  // machines shut down together, there will be no later chance. Serving goes on meanwhile.
+  void CollectTimes();
   // Gives open calls a moment unless the term has failed, then closes all connections. May be repeated.
   void Stop();
 

@@ -285,6 +285,8 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
           return Values{Of("state", "quarantined", Number(status.metadata().quarantined_replicas())),
                         Of("state", "held", Number(status.metadata().held_replicas()))};
         });
+  gauge("cairn_master_skewed_sessions", "Clients whose clocks differ from the master's by over 2 s",
+        [](const StatusResponse& status) { return Values{One(Number(status.skewed_sessions()))}; });
   gauge("cairn_master_rolled_back_files", "Files that lost unsynced writes in a power cut, until rewritten, removed or dismissed",
         [](const StatusResponse& status) { return Values{One(Number(status.rolled_back_files()))}; });
   gauge("cairn_master_restore_changed_files", "Files that cairn master changes lists",

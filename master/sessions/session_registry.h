@@ -58,6 +58,8 @@ struct Session {
   bool unclaimed = false;  // recorded before this start: its read leases and locks are not known yet
   bool learns_masters = false;  // its client has Feature::kMasterDirectory
   std::vector<std::string> unreached_masters;  // as in its last renewal
+  int64_t clock_skew_ms = 0;                   // likewise
+  bool owes_times = false;                     // it has not answered Notice.stopping
   bool asks_for_credit = false;  // its client has Feature::kQuotaCredit
   bool overdrawn = false;        // it wrote more than its credit
   // See courtesy.h.

@@ -4,6 +4,7 @@
 
 #include "master/log/commit_pipeline.h"
 #include "master/log/outbox.h"
+#include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/sessions/capability_mint.h"
 #include "master/sessions/session_registry.h"
@@ -16,6 +17,7 @@ void SessionSender::Send(SessionId id, proto::MasterMessage message, ReadMark ma
   Session* session = deps_.sessions.Find(id);
   if (session == nullptr || session->channel == nullptr) return;
   TellServers(*session);
+  message.set_wall_ns(deps_.time.wall());
   deps_.mint.Attach(*session, message);
   if (!session->greeted) return session->after_greeting.push_back(std::move(message));
   if (mark == Mark()) return deps_.outbox.ToSessionEarly(session->channel, std::move(message));

@@ -15,6 +15,7 @@ namespace cairn::master {
 class CapabilityMint;
 class CommitPipeline;
 class Outbox;
+class RoundClock;
 class ServerRegistry;
 class SessionRegistry;
 struct Session;
@@ -22,6 +23,7 @@ struct Session;
 class SessionSender {
  public:
   struct Deps {
+    const RoundClock& time;
     Outbox& outbox;
     const CommitPipeline& pipeline;
     CapabilityMint& mint;

@@ -316,10 +316,15 @@ void EndWriteLease(Context& c, InodeId inode) {
   c.effects().leases_ended.push_back({inode, lease->session, lease->lease});
 }
 
-void NoteTimesFollow(Context& c, InodeId inode, bool times_follow) {
+void NoteTimesFollow(Context& c, const proto::InodeCommit& commit) {
+  constexpr int kMaxTimedChunks = 64;
+  const InodeId inode(commit.inode());
   auto record = Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode));
-  if (!record || record->times_follow() == times_follow) return;
-  record->set_times_follow(times_follow);
+  const bool timed = !commit.timed_chunks().empty() && commit.timed_chunks_size() <= kMaxTimedChunks;
+  if (!record || (record->times_follow() == commit.times_follow() && !timed && record->timed_chunks().empty())) return;
+  record->set_times_follow(commit.times_follow());
+  record->clear_timed_chunks();
+  if (timed) *record->mutable_timed_chunks() = commit.timed_chunks();
   Save(&c.txn(), Family::kWriteLeases, keys::Inode(inode), *record);
 }
 

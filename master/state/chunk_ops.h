@@ -47,7 +47,7 @@ void ReleaseWriteLease(Context& c, InodeId inode);
 // A vanished lease ends when its last open chunk is resolved.
 void EndVanishedLeaseIfResolved(Context& c, InodeId inode);
 // Stores InodeCommit.times_follow with the lease.
-void NoteTimesFollow(Context& c, InodeId inode, bool times_follow);
+void NoteTimesFollow(Context& c, const proto::InodeCommit& commit);
 // The file's bytes changed, and no writer will tell when.
 void MarkModified(Context& c, InodeId inode);
 // Before the content can differ from what was put.

@@ -110,6 +110,12 @@ TEST_F(ServiceSimulator, APowerCutLeavesWhatExt4CouldAndListsItsLosses) {
   EXPECT_GT(Run(Focus::kPowerCuts, 60).marks["a power cut rolled a file back"], 10u);
 }
 
+TEST_F(ServiceSimulator, TimesOutlastWrongClocksAndDeadWriters) {
+  Sums sums = Run(Focus::kTimes, 30);
+  EXPECT_GT(sums.marks["a closed file outlived its writer"], 0u);
+  EXPECT_GT(sums.marks["a closed file changed after its times"], 0u);
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

@@ -105,6 +105,14 @@ void RecordRecovery(ChunkId chunk, Stamp stamp, proto::ChunkRecord* record) {
   *recovery->mutable_stamp() = ToProto(stamp);
 }
 
+// The last mutation that the writer's committed mtime accounts for; 0 if it has not said.
+uint64_t TimedSeq(Context& c, ChunkId chunk, const proto::ChunkRecord& record) {
+  const auto lease = Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(InodeId(record.inode())));
+  if (!lease) return 0;
+  const auto timed = std::ranges::find(lease->timed_chunks(), chunk.value(), &proto::TimedChunk::chunk);
+  return timed == lease->timed_chunks().end() ? 0 : timed->seq();
+}
+
 void ActivateNeverBegun(Context& c, ChunkId chunk, const proto::ChunkRecord& before) {
   if (before.sealed().epoch() == 0) {
     DropChunk(c, chunk, before);
@@ -142,8 +150,9 @@ void SealRecovered(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
   if (op.has_allocated_bytes() && !record->has_allocated_bytes() && !(same_bytes && IsFrozen(c.txn(), before)))
     record->set_allocated_bytes(op.allocated_bytes());
   UpdateChunk(c, chunk, &before, *record);
-  // The recorded mtime covers what was sealed or synced, and may have been set on purpose since.
-  const bool unreported = op.vanished_writer() && op.base().seq() > std::max(before.sealed().seq(), before.durable().seq());
+  // The recorded mtime covers what was sealed, synced or timed, and may have been set on purpose since.
+  const bool unreported =
+      op.vanished_writer() && op.base().seq() != std::max({before.sealed().seq(), before.durable().seq(), TimedSeq(c, chunk, before)});
   for (const InodeId file : LiveFilesOfChunk(c.txn(), *record)) {
     ChangeAllocation(c, file, before, *record);
     if (op.base().seq() != before.sealed().seq() || before.has_loss()) DropContentTag(c, file);

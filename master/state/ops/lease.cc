@@ -24,7 +24,7 @@ Status ApplyAnnounce(Context& c, const proto::AnnounceOp& op) {
 Status ApplyGrantWriteLease(Context& c, const proto::GrantWriteLeaseCmd& op) {
   const InodeId inode(op.inode());
   const SessionId session(op.session());
-  CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadInode(c.txn(), inode));
+  CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
   if (!IsRegular(record)) return {StatusCode::kInvalidArgument, "only regular files have write leases"};
   if (!c.txn().Get(Family::kSessions, keys::Session(session))) {
     return {StatusCode::kSessionUnknown, "session " + ToString(session) + " does not exist"};
@@ -39,6 +39,11 @@ Status ApplyGrantWriteLease(Context& c, const proto::GrantWriteLeaseCmd& op) {
   if (!lease) return {StatusCode::kFailedPrecondition, "the command carries no lease number"};
   if (!held) {
     GrantWriteLease(c, inode, session, lease);
+    // Writers only ever raise the ctime, so one that a fast clock has left would hide their changes from backups.
+    if (record.ctime().seconds() > c.now().seconds()) {
+      *record.mutable_ctime() = c.now();
+      SaveInode(&c.txn(), inode, record);
+    }
     if (!record.content_tag().empty()) DropContentTag(c, inode);
     // Under the lease the session is asked whether it has the file open; a hold from before would outlive its
     // close.

@@ -198,7 +198,7 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
     Explain(record.generation(), commit.overwritten().begin(), commit.overwritten().end(), record.mutable_history());
   SaveInode(&c.txn(), inode, record);
   c.effects().inodes.push_back(inode);
-  NoteTimesFollow(c, inode, commit.times_follow());
+  NoteTimesFollow(c, commit);
   if (commit.still_open()) AddHold(c, inode, c.session());
   if (commit.keep() != proto::LEASE_WRITE) ReleaseWriteLease(c, inode);
   return Status::Ok();

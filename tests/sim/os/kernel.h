@@ -52,6 +52,7 @@ class Kernel {
     NodeClock clock;
     int64_t last_read_ns = 0;
     std::map<std::string, SmallFile> files;
+    int64_t wall_skew_ns = 0;
   };
 
   explicit Kernel(World* world);

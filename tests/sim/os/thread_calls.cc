@@ -27,9 +27,10 @@ Threads& AllThreads() {
 
 // No two readings are equal, as on a real machine.
 int64_t ReadClock(clockid_t id) {
-  if (id == CLOCK_REALTIME || Kernel::OfThread() == nullptr)
-    return NodeClock(&Kernel::Get()->world(), 0, 0).WallNanos();
+  const int64_t wall_ns = NodeClock(&Kernel::Get()->world(), 0, 0).WallNanos();
+  if (Kernel::OfThread() == nullptr) return wall_ns;
   Kernel::Machine& machine = Kernel::Get()->machine();
+  if (id == CLOCK_REALTIME) return wall_ns + machine.wall_skew_ns;
   return machine.last_read_ns = std::max(machine.last_read_ns + 1, machine.clock.NowNanos());
 }
 

@@ -44,6 +44,8 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("forgotten_is_asked_for", ServiceRule::kForgottenIsAskedFor, Focus::kForgottenLease, 300),
       {"forgotten_is_closed", 100, {.server_rules = {chunkserver::ServerRule::kForgottenIsClosed}, .focus = Focus::kLateWriter, .mix = 0}},
       Canary("roll_back_is_told", ServiceRule::kRollBackIsTold, Focus::kLateSync, 100),
+      Canary("writes_use_master_clock", ServiceRule::kWritesUseMasterClock, Focus::kTimes, 20),
+      Canary("times_cover_chunks", ServiceRule::kTimesCoverChunks, Focus::kTimes, 20),
       Canary("rename_syncs_source", ServiceRule::kRenameSyncsSource, Focus::kPowerCuts, 100),
       Canary("lost_end_is_cut", ServiceRule::kLostEndIsCut, Focus::kPowerCuts, 100),
       Canary("preallocation_stays", ServiceRule::kPreallocationStays, Focus::kPowerCuts, 100),

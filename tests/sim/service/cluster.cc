@@ -67,6 +67,7 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kLateSync:
       return mix & kQuotas;
     case Focus::kPowerCuts:
+    case Focus::kTimes:
       return mix & (kFailover | kQuotas | kCold);
     case Focus::kFrozenRelay:
       return mix & kFailover;

@@ -19,6 +19,7 @@
 #include "tests/sim/service/relay_drill.h"
 #include "tests/sim/service/restore_drill.h"
 #include "tests/sim/service/restorer.h"
+#include "tests/sim/service/times_drill.h"
 #include "tests/sim/service/wholeness.h"
 
 namespace cairn::sim::service {
@@ -112,6 +113,7 @@ class Simulation {
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
     if (focus == Focus::kLateSync) return RunLateSyncDrill(cluster_, InUse().site());
     if (focus == Focus::kPowerCuts) return RunPowerCutDrill(cluster_, InUse().site());
+    if (focus == Focus::kTimes) return RunTimesDrill(cluster_, InUse().site());
     if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);

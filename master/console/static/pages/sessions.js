@@ -39,6 +39,12 @@ function courtesy(session) {
   return h("span", { title }, session.client_name, " ", tag("warn", "courtesy"));
 }
 
+function client(session) {
+  const skew = f.n(session.clock_skew_ms) / 1000;
+  if (Math.abs(skew) <= 2) return session.client_name;
+  return h("span", {}, session.client_name, " ", tag("warn", `clock ${f.about(Math.abs(skew))} ${skew < 0 ? "behind" : "ahead"}`));
+}
+
 export default {
   title: "Sessions",
   enter() { before = null; },
@@ -54,7 +60,7 @@ export default {
          { title: "Write leases", num: true }, { title: "Deleted, open", num: true, wide: true }, { title: "Writes inodes", text: true }, { title: "Action" }],
         data.sessions.map((one) => {
           const rate = data.rates.get(one.session);
-          return [one.session, one.courtesy ? courtesy(one) : one.client_name, `${f.about(f.n(one.last_renewal_ms) / 1000)} ago`, rate === null ? "–" : f.perSecond(rate),
+          return [one.session, one.courtesy ? courtesy(one) : client(one), `${f.about(f.n(one.last_renewal_ms) / 1000)} ago`, rate === null ? "–" : f.perSecond(rate),
             one.read_leases, one.write_leases, one.open_orphans, inodeLinks(one.write_lease_inodes),
             one.ending ? tag("warn", "ending") : h("button", { type: "button", "data-evict": one.session, onclick: () => evict(one) }, "Evict…")];
         }), "No client is connected")),
