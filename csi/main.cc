@@ -191,8 +191,7 @@ Status RunMount(Flags& flags, Daemon& daemon) {
   CAIRN_RETURN_IF_ERROR(PrepareState(flags));
   CAIRN_RETURN_IF_ERROR(FindMasters(&flags.client));
   std::vector<std::string> arguments{fmt::format("{}", fmt::join(flags.client.masters, ",")),
-                                     flags.state + "/mount", "--foreground", "-o",
-                                     "allow_other,hard,names=uncached"};
+                                     flags.state + "/mount", "--foreground", "-o", "allow_other,hard"};
   for (const auto& [flag, value] : {std::pair("-o", flags.options),
                                     {"--identity", flags.client.identity},
                                     {"--metrics-address", flags.metrics.address},

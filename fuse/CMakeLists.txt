@@ -6,10 +6,10 @@ cairn_library(cairn_mountpoint
 # The kernel's requests over a Client.
 cairn_library(cairn_fuse
   SOURCES attributes.cc client_metrics.cc convert.cc deferred_answers.cc device_turns.cc directories.cc error_log.cc file_system.cc files.cc helper_threads.cc id_map.cc interruption.cc kernel_cache.cc
-          call_recorder.cc directory_users.cc profile_service.cc
-          kernel_protocol.cc listings.cc locks.cc lookup_counts.cc mount_session.cc mount_status.cc names.cc operation_metrics.cc
-          options.cc path_cache.cc privileges.cc retried_paths.cc shared_mappings.cc stale_pages.cc submounts.cc thread_state.cc xattrs.cc
-          caller_rights.cc caller_watch.cc checked_client.cc first_contact.cc mount_namespaces.cc request_scope.cc kernel_sizes.cc page_dropper.cc reply_watch.cc size_probe.cc copy_ups.cc exit_watchers.cc file_handles.cc write_order.cc
+          bound_files.cc call_recorder.cc directory_users.cc profile_service.cc
+          kernel_protocol.cc locks.cc lookup_counts.cc mount_session.cc mount_status.cc names.cc operation_metrics.cc
+          options.cc path_cache.cc privileges.cc retried_paths.cc shared_mappings.cc stale_pages.cc thread_state.cc xattrs.cc
+          caller_rights.cc caller_watch.cc checked_client.cc first_contact.cc request_scope.cc kernel_sizes.cc page_dropper.cc reply_watch.cc size_probe.cc copy_ups.cc exit_watchers.cc file_handles.cc write_order.cc
           request_gate.cc restarter.cc succession.cc append_calls.cc served_write.cc thread_calls.cc hidden_callers.cc remount.cc
   DEPS cairn_client_base cairn_client_convert cairn_daemon cairn_json_names cairn_metrics cairn_mountpoint cairn_net cairn_proto nlohmann_json::nlohmann_json PkgConfig::fuse3 Threads::Threads)
 

@@ -22,7 +22,7 @@ constexpr off_t kAfterDotDot = 2;
 constexpr size_t kPlainEntryBytes = 24 + 16;  // fuse_dirent and a usual name
 constexpr size_t kPlusEntryBytes = 152 + 16;  // fuse_direntplus and a usual name
 constexpr size_t kMaxEntries = 4096;
-constexpr uint64_t kNoAccessTime = 1;  // in fuse_file_info::fh: opened with O_NOATIME; the bits above tell handles apart
+constexpr uint64_t kNoAccessTime = 1;  // in fuse_file_info::fh: opened with O_NOATIME
 
 // The answer under construction.
 class Listing {
@@ -39,8 +39,7 @@ class Listing {
     used_ += need;
     return true;
   }
-  // False: the kernel did not take it.
-  bool Reply() { return fuse_reply_buf(req_, buffer_.get(), used_) == 0; }
+  void Reply() { fuse_reply_buf(req_, buffer_.get(), used_); }
 
  private:
   fuse_req_t req_;
@@ -72,27 +71,12 @@ bool AddDots(FileSystem& fs, const client::Caller& caller, InodeId directory, of
   return listing.Add("..", NameOnly(above, client::FileType::kDirectory), kAfterDotDot);
 }
 
-// Given without a time to be kept, a name would displace the one that the kernel has.
-bool WorthKeeping(FileSystem& fs, const client::DirectoryEntry& entry) {
-  return entry.entry && entry.entry->entry_valid_ns > 0 && entry.entry->valid_ns > 0 && fs.kernel_cache().name_timeouts();
-}
-
-// `moment`: as for TellEntry; without one names alone, which the kernel has to look up. Ends the request.
-void ReplyEntries(FileSystem& fs, const std::vector<client::DirectoryEntry>& entries, std::optional<uint64_t> moment, Listing& listing) {
-  const auto untell = [&fs](InodeId inode) {
-    fs.Forget(inode, 1);
-  };
-  std::vector<InodeId> told;
+// Names alone, also for readdirplus: the kernel keeps none, so it will look each one up anyway. Ends the request.
+void ReplyEntries(FileSystem& fs, const std::vector<client::DirectoryEntry>& entries, Listing& listing) {
   for (const client::DirectoryEntry& entry : entries) {
-    const bool whole = moment && WorthKeeping(fs, entry);
-    const fuse_entry_param param = whole ? fs.TellEntry(*entry.entry, moment) : NameOnly(fs.ToIno(entry.inode), entry.type);
-    if (!listing.Add(entry.name.c_str(), param, static_cast<off_t>(entry.cursor) + kAfterDotDot)) {
-      if (whole && fs.counts().Remove(entry.inode, 1)) fs.sizes().Forgotten(entry.inode);  // it comes first in the next answer
-      break;
-    }
-    if (whole) told.push_back(entry.inode);
+    if (!listing.Add(entry.name.c_str(), NameOnly(fs.ToIno(entry.inode), entry.type), static_cast<off_t>(entry.cursor) + kAfterDotDot)) break;
   }
-  if (!listing.Reply()) std::ranges::for_each(told, untell);
+  listing.Reply();
 }
 
 void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, const fuse_file_info* file, bool plus) {
@@ -101,28 +85,19 @@ void ReadDirectory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, co
   const client::Caller caller = CallerOf(req);
   const InodeId directory = fs.ToInode(ino);
   Listing listing(req, size, plus);
-  Listings& listings = fs.kernel_cache().listings();
-  listings.HandleWentOn(file->fh);
-  if (!AddDots(fs, caller, directory, offset, listing)) return ReplyEntries(fs, {}, FileSystem::kNotKept, listing);
-  const uint64_t names_moment = listings.Moment();
-  const uint64_t moment = fs.kernel_cache().Moment();
+  if (!AddDots(fs, caller, directory, offset, listing)) return ReplyEntries(fs, {}, listing);
   const uint64_t cursor = offset <= kAfterDotDot ? 0 : static_cast<uint64_t>(offset - kAfterDotDot);
   const size_t max = std::clamp<size_t>(size / (plus ? kPlusEntryBytes : kPlainEntryBytes), 4, kMaxEntries);
   const auto entries = fs.client().ReadDirectory(caller, directory, cursor, max, plus);
-  if (fs.Removed(directory, entries.status())) return ReplyEntries(fs, {}, FileSystem::kNotKept, listing);
+  if (fs.Removed(directory, entries.status())) return ReplyEntries(fs, {}, listing);
   if (!entries.ok()) return fs.ReplyError(req, "readdir", directory, entries.status());
   if ((file->fh & kNoAccessTime) == 0 && fs.options().directory_access_times) fs.client().NoteAccess(directory);
-  std::optional<uint64_t> kept;
-  if (plus && std::ranges::any_of(*entries, [&fs](const client::DirectoryEntry& entry) { return WorthKeeping(fs, entry); }))
-    kept = listings.Begin(directory, file->fh, static_cast<uint32_t>(fuse_req_ctx(req)->pid), names_moment);
-  ReplyEntries(fs, *entries, kept ? moment : FileSystem::kNotKept, listing);
-  if (kept) listings.Answered(*kept);
+  ReplyEntries(fs, *entries, listing);
 }
 
 void OpenDir(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   // Permissions were checked by the kernel (default_permissions), and by the master when entries are read.
-  static std::atomic<uint64_t> opened(SystemClock::Get()->NowNanos());  // above those of a process that this one replaced
-  file->fh = ++opened << 1 | ((file->flags & O_NOATIME) != 0 ? kNoAccessTime : 0);
+  file->fh = (file->flags & O_NOATIME) != 0 ? kNoAccessTime : 0;
   FileSystemOf(req).kernel_cache().users().Opened(FileSystemOf(req).ToInode(ino));
   fuse_reply_open(req, file);
 }
@@ -137,7 +112,6 @@ void ReadDirPlus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse
 
 void ReleaseDir(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystemOf(req).kernel_cache().users().Closed(FileSystemOf(req).ToInode(ino));
-  FileSystemOf(req).kernel_cache().listings().HandleWentOn(file->fh);
   fuse_reply_err(req, 0);
 }
 

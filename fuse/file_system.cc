@@ -100,6 +100,16 @@ void FileSystem::SetClient(client::Client& client, InodeId root) {
   first_contact_.SetMade();
 }
 
+void FileSystem::SetStarting(bool starting) { starting_ = starting; }
+
+void FileSystem::AwaitStarted() const {
+  // Bounded, because the start needs a thread too.
+  for (int waited_ms = 0; starting_ && waited_ms < 2'000; ++waited_ms) {
+    client::AboutToWait(client::Awaited::kMaster);
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+}
+
 client::ClientStats FileSystem::Stats() {
   if (first_contact_.made()) return client_->Stats();
   return {.state = first_contact_.State()};
@@ -138,7 +148,6 @@ fuse_entry_param FileSystem::TellEntry(const client::Entry& entry, std::optional
   param.attr = StatOf(entry.attr, param.ino);
   if (entry.attr.type == client::FileType::kSymlink) counts().KeepLinkTarget(inode, client_->CachedLinkTarget(inode).value_or(""));
   param.attr_timeout = moment && !kernel_cache_.ChangedSince(inode, *moment) ? ToSeconds(entry.valid_ns) : 0;
-  param.entry_timeout = ToSeconds(kernel_cache_.NameTimeoutNanos(entry.entry_valid_ns));
   return param;
 }
 
@@ -172,6 +181,7 @@ void FileSystem::ReplyEntry(fuse_req_t req, const client::Entry& entry, std::opt
 void FileSystem::Export(proto::KernelHandover* record) {
   kernel_cache_.Export(record);
   gate_.Export(record);
+  bound_files_.Export(record);
   copy_ups_.Export(record);
   shared_mappings_.Export(record);
   stale_pages_.Export(record);
@@ -181,6 +191,7 @@ void FileSystem::Export(proto::KernelHandover* record) {
 void FileSystem::Import(const proto::KernelHandover& record) {
   kernel_cache_.Import(record);
   gate_.Import(record);
+  bound_files_.Import(record);
   copy_ups_.Import(record);
   shared_mappings_.Import(record);
   stale_pages_.Import(record);

@@ -14,6 +14,7 @@
 
 #include "client/client.h"
 #include "fuse/append_calls.h"
+#include "fuse/bound_files.h"
 #include "fuse/call_recorder.h"
 #include "fuse/caller_watch.h"
 #include "fuse/convert.h"
@@ -87,6 +88,7 @@ class FileSystem {
   RequestGate& gate() { return gate_; }
   WriteOrder& write_order() { return write_order_; }
   AppendCalls& append_calls() { return append_calls_; }
+  BoundFiles& bound_files() { return bound_files_; }
   CopyUps& copy_ups() { return copy_ups_; }
   ErrorLog& errors() { return errors_; }
   LookupCounts& counts() { return kernel_cache_.counts(); }
@@ -105,6 +107,10 @@ class FileSystem {
   DeviceTurns& device_turns() { return *device_turns_; }
   void SetDeviceTurns(std::unique_ptr<DeviceTurns> turns) { device_turns_ = std::move(turns); }
   const FileSystemOptions& options() const { return options_; }
+  // Requests arrive from mount(2) on, but opens wait for the rest of the start: a descriptor keeps the read-ahead that it was opened with,
+  // and `cairn umount` needs the status socket to learn what became of the writes.
+  void SetStarting(bool starting);
+  void AwaitStarted() const;
   // INIT was answered: the kernel sends requests.
   bool initialized() const { return initialized_.load(); }
   void SetInitialized() { initialized_.store(true); }
@@ -161,6 +167,8 @@ class FileSystem {
   HelperThreads lock_repliers_{256};
   std::unique_ptr<DeferredAnswers> deferred_;
   std::unique_ptr<DeviceTurns> device_turns_;
+  std::atomic<bool> starting_{false};
+  BoundFiles bound_files_{*this};
 };
 
 FileSystem& FileSystemOf(fuse_req_t req);

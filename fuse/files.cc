@@ -67,6 +67,7 @@ void CloseUnclaimed(FileSystem& fs, RequestScope& scope, InodeId inode, const fu
 void Create(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   RequestScope scope(req);
+  fs.AwaitStarted();
   const InodeId directory = fs.ToInode(parent);
   const auto caller = CreatorOf(req);
   if (!caller.ok()) return fs.ReplyError(req, "create", directory, caller.status());
@@ -109,6 +110,7 @@ int ReplyOpen(FileSystem& fs, fuse_req_t req, const fuse_file_info* file) {
 void Open(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   RequestScope scope(req);
+  fs.AwaitStarted();
   const InodeId inode = fs.ToInode(ino);
   const uint64_t moment = fs.kernel_cache().Moment();
   const auto handle = CheckedClient(fs).Open(CallerOf(req), inode, ToOpenFlags(file->flags));

@@ -119,7 +119,6 @@ ssize_t ReadRequest(int fd, void* buffer, size_t size, void* user_data) {
   }
   // Messages are held only for a small direct write, which adds to them, until it has to wait for something.
   if (!(beside_others && direct_write) && fs.first_contact().made()) fs.deferred().Send();
-  if (BeginsCall(header.opcode)) fs.kernel_cache().listings().ThreadWentOn(header.pid);
   if (header.opcode == FUSE_INIT) {
     offered = {};
     if (Follows(buffer, got, &offered)) offered_in = header.unique;

@@ -28,6 +28,7 @@ class LookupCounts {
   [[nodiscard]] bool Remove(InodeId inode, uint64_t count);
   // Whether the kernel was told of it in this last while, and has not taken leave of it since.
   bool ToldWithin(InodeId inode, std::chrono::steady_clock::duration time) const;
+  bool Knows(InodeId inode) const { return ToldWithin(inode, std::chrono::steady_clock::duration::max()); }
   size_t size() const;
 
   // The permissions that the kernel knows, kept for as long as it knows the inode. `node` is its FUSE node id.

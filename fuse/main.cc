@@ -246,14 +246,15 @@ int Serve(const Flags& flags, const MountOptions& options, std::optional<proto::
   if (!endpoint.ok()) CAIRN_LOG(Warning, "no metrics are served: {}", endpoint.status().message());
   const auto ended = [&process] { process.RequestShutdown(); };
   const auto resume = [&] { return ResumeSession(client_options, *inherited, fs, &*connection); };
+  fs.SetStarting(true);
   auto mount = inherited ? MountSession::Resume(fs, cache, options, ended, *inherited, resume) : MountSession::Mount(fs, cache, options, ended);
   if (!mount.ok() && inherited) GiveBack(*inherited, mount.status().message());
   if (!mount.ok()) return Fail(flags, mount.status());
   mounted = true;
   CAIRN_LOG(Info, "{} is mounted at {}", options.masters.front(), options.mountpoint);
-  fs.append_calls().hidden().CheckMachine();
   std::optional<Restarter> restarter(std::in_place, fs, **mount, program, ArgumentsForRestart(flags, options));
   auto status = std::make_unique<MountStatus>(fs, options, **mount, SystemClock::Get(), restarter->name(), BuildVersion());
+  fs.SetStarting(false);
   const bool restarted = inherited.has_value();
   if (restarted) ConcludeSuccession(*std::exchange(inherited, std::nullopt), BuildVersion());
   if (const Status ready = process.Ready(); !ready.ok() && !restarted) {

@@ -74,7 +74,6 @@ Status MountSession::Begin() {
     Stop();
     return {StatusCode::kIoError, "mounted at " + options_.mountpoint + ", but it does not answer"};
   }
-  if (options_.cache_names && fs_.first_contact().made()) cache_.CacheNames();
   RaiseReadAhead();
   return Status::Ok();
 }
@@ -115,6 +114,8 @@ Status MountSession::NewSession(const fuse_lowlevel_ops& operations) {
 void MountSession::StartLoop() {
   if (const size_t colon = device_.find(':'); colon != std::string::npos)
     abort_fd_ = open(("/sys/fs/fuse/connections/" + device_.substr(colon + 1) + "/abort").c_str(), O_WRONLY | O_CLOEXEC);
+  fs_.append_calls().hidden().CheckMachine();
+  fs_.bound_files().Start(device_);
   fs_.shared_mappings().SetDevice(device_);
   fs_.sizes().probe().SetMount(options_.mountpoint, device_);
 
@@ -144,7 +145,6 @@ void MountSession::StartLoop() {
 
 void MountSession::SetClient(client::Client& client, InodeId root) {
   cache_.Attach(session_, root, device_);
-  if (options_.cache_names) cache_.CacheNames();
   fs_.SetClient(client, root);
   FollowReadOnly();
 }
@@ -180,6 +180,7 @@ bool MountSession::Attached() {
 void MountSession::Stop() {
   if (stopped_ || session_ == nullptr) return;
   stopped_ = true;
+  fs_.SetStarting(false);
   const bool connected = fs_.first_contact().made();
   // Unmounting and syncing may wait for requests that are waiting for the cluster.
   fs_.EndWaitsAfter(options_.write_timeout_ms != 0 ? options_.write_timeout_ms : client::ClientOptions().write_timeout_ms);
@@ -205,6 +206,7 @@ void MountSession::Stop() {
     }
   }
   loop_.join();
+  fs_.bound_files().Stop();
   if (connected) fs_.deferred().Finish();  // as the threads have finished theirs
   // Those who still wait for a lock are answered while there is a session to answer on.
   if (connected) fs_.client().AbandonLocks();

@@ -130,6 +130,20 @@ std::optional<MountInfo> FindMountIn(const std::string& mountinfo, const std::st
   return found;
 }
 
+std::map<uint64_t, std::string> MountRootsIn(const std::string& mountinfo, const std::string& device) {
+  std::map<uint64_t, std::string> roots;
+  std::istringstream lines(mountinfo);
+  for (std::string line; std::getline(lines, line);) {
+    if (line.find(device) == std::string::npos) continue;
+    std::istringstream fields(line);
+    uint64_t id = 0, parent = 0;
+    std::string its_device, root;
+    std::getline(fields >> id >> parent >> its_device >> std::ws, root, ' ');
+    if (fields && its_device == device && root != "/") roots[id] = Unescape(root);
+  }
+  return roots;
+}
+
 std::optional<MountInfo> FindMount(const std::string& path) { return FindMountIn(MountTable(), path, false); }
 std::optional<MountInfo> FindMountAbove(const std::string& path) {
   return FindMountIn(MountTable(), path, true);

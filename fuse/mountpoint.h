@@ -2,6 +2,8 @@
 // and `cairn umount`. Thread-safety: stateless. ProbeMount and Unmount start short-lived child processes.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,6 +38,8 @@ std::optional<MountInfo> FindMountAbove(const std::string& path);
 // Text of /proc/self/mountinfo -> the last line that mounts at `path` (or, with `above`, at its nearest
 // ancestor).
 std::optional<MountInfo> FindMountIn(const std::string& mountinfo, const std::string& path, bool above);
+// The same text -> by mount id, the paths below the root of `device` that are bind-mounted. The kernel adds "//deleted" to a removed one.
+std::map<uint64_t, std::string> MountRootsIn(const std::string& mountinfo, const std::string& device);
 
 enum class MountState {
   kNotMounted,  // an ordinary directory

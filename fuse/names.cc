@@ -13,7 +13,7 @@ namespace {
 // Replies with a name that the kernel may keep briefly (path_cache.h). False: it may not, and nothing was sent.
 bool ReplyPathComponent(fuse_req_t req, InodeId parent, const client::Entry& entry, uint64_t moment, uint64_t path_moment) {
   FileSystem& fs = FileSystemOf(req);
-  if (fs.kernel_cache().name_timeouts() || entry.attr.type != client::FileType::kDirectory) return false;
+  if (entry.attr.type != client::FileType::kDirectory) return false;
   if (std::chrono::nanoseconds(entry.entry_valid_ns) < KernelCache::kAnswerTaken) return false;
   PathCache& paths = fs.kernel_cache().paths();
   const auto grant = paths.Grant(parent, fuse_req_ctx(req)->pid, path_moment);
@@ -54,21 +54,13 @@ void Lookup(fuse_req_t req, fuse_ino_t parent, const char* name) {
   const InodeId directory = fs.ToInode(parent);
   const uint64_t moment = fs.kernel_cache().Moment();
   if (IsHandleLookup(name)) return ReplyHandleLookup(req, parent, name, moment);
+  fs.bound_files().NoteLookup();
   const uint64_t path_moment = fs.kernel_cache().paths().BeginLookup(fuse_req_ctx(req)->pid);
   const bool retried = fs.retried_paths().Retries(fuse_req_ctx(req)->pid);
   const auto entry = retried ? CheckedClient(fs).LookupAndHold(CallerOf(req), directory, name)
                              : CheckedClient(fs).Lookup(CallerOf(req), directory, name);
   if (entry.ok() && ReplyPathComponent(req, directory, *entry, moment, path_moment)) return;
   if (entry.ok()) return fs.ReplyEntry(req, *entry, moment);
-  if (entry.code() == StatusCode::kNotFound && fs.kernel_cache().name_timeouts()) {
-    const int64_t valid_ns = fs.kernel_cache().NameTimeoutNanos(fs.client().NegativeValidNanos(directory));
-    if (valid_ns > 0) {
-      fuse_entry_param absent{};  // ino 0: the name does not exist, and that may be remembered
-      absent.entry_timeout = ToSeconds(valid_ns);
-      fuse_reply_entry(req, &absent);
-      return;
-    }
-  }
   fs.ReplyNameError(req, "lookup", directory, entry.status());
 }
 
@@ -141,6 +133,7 @@ void Unlink(fuse_req_t req, fuse_ino_t parent, const char* name) {
   const RequestScope scope(req);
   const InodeId directory = fs.ToInode(parent);
   const client::Caller caller = CallerOf(req);
+  fs.bound_files().BeforeRemoval();
   const Status status = CheckedClient(fs).Unlink(caller, directory, name);
   if (!status.ok() && !ErrorLog::IsOrdinary(status.code())) {
     // The file is whole; the reason belongs to it rather than to its directory.
@@ -170,6 +163,7 @@ void Rename(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_
   if ((flags & RENAME_WHITEOUT) != 0) {  // which needs an owner
     if (const auto creator = CreatorOf(req); !creator.ok()) return fs.ReplyError(req, "rename", directory, creator.status());
   }
+  fs.bound_files().BeforeRemoval();
   const Status status = CheckedClient(fs).Rename(CallerOf(req), directory, name, new_directory, new_name, flags);
   if (status.ok() && new_directory != directory) {
     fs.kernel_cache().paths().MovedFrom(directory);

@@ -121,7 +121,6 @@ Status ParseAssignment(const std::string& key, const std::string& value, MountOp
     const std::string word = AsciiLower(TrimPadding(value));
     if (word != "cached" && word != "uncached")
       return Invalid("option names: cached or uncached, not '" + value + "'");
-    options.cache_names = word == "cached";
     return Status::Ok();
   }
   if (key == "uid") return count(0, kNoId - 1, options.ids.show_uid);
@@ -234,7 +233,7 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
 Status CheckRemountOption(const MountOptions& running, const std::string& word) {
   const auto has = [&running](const std::string& one) { return std::ranges::count(running.words, one) != 0; };
   const auto fixed = [](const MountOptions& o) {
-    return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.rack, o.zone, o.cache_names, o.access_times, o.directory_access_times,
+    return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.rack, o.zone, o.access_times, o.directory_access_times,
                       o.access_times_ms, o.ids.show_uid, o.ids.show_gid, o.hard, o.compress, o.append_guard, o.threads, o.read_ahead_kib,
                       o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms, o.rename_sync);
   };
@@ -280,7 +279,7 @@ const char* OptionHelp() {
   subdir=/DIR                mount a directory of the cluster
   identity=DIR               what `cairn join` stored (default: found below ~/.config/cairn and /etc/cairn)
   atime_delay_ms=TIME        after which other mounts see it at the latest (10s)
-  names=cached|uncached      may the kernel cache names under leases (default cached)
+  names=cached|uncached      accepted, and without effect
   threads=N                  requests served at the same time (2048; no limit with hard)
   dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
   cache=SIZE, read_ahead=SIZE, kernel_read_ahead_kib=SIZE

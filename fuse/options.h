@@ -22,7 +22,6 @@ struct MountOptions {
   std::string identity;                     // see ClientOptions::identity
   std::vector<std::string> kernel_options;  // for libfuse: ro, allow_other, noatime, ...
   bool privileged = false;  // root mounts: set-id programs and devices work unless nosuid, nodev
-  bool cache_names = true;
   client::AccessTimes access_times = client::AccessTimes::kRelative;
   bool directory_access_times = true;
   int64_t access_times_ms = 0;     // 0: the client's default

@@ -1,4 +1,4 @@
-// Lets the kernel keep the names of directories for a few milliseconds when it cannot be told to drop names.
+// Lets the kernel keep the names of directories for a few milliseconds.
 // Otherwise every system call would look up each component of its path again.
 //
 // Instead of invalidating these names, a recall waits until they have expired. The kernel starts the timeout

@@ -209,8 +209,9 @@ Status Restarter::Attempt(proto::MountHandover record, int64_t patience_ns,
     CAIRN_RETURN_IF_ERROR(client.Settle());
     if (WaitsInKernel()) continue;
     const auto no_notifications = fs_.kernel_cache().TryHold();
+    const auto no_scans = fs_.bound_files().TryHold();
     record.clear_client();
-    if (!no_notifications || !client.Freeze(record.mutable_client())) continue;
+    if (!no_notifications || !no_scans || !client.Freeze(record.mutable_client())) continue;
     fs_.Export(record.mutable_kernel());
     Status failure = ExecSuccessor(record);
     client.Thaw();

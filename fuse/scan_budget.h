@@ -8,8 +8,15 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ctime>
 
 namespace cairn::fuse {
+
+inline std::chrono::nanoseconds ThreadCpuTime() {
+  timespec used{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  return std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
+}
 
 class ScanBudget {
  public:

@@ -34,12 +34,6 @@ constexpr size_t kMostSlowScans = 4096;
 // A slow scan is measured again after this many times its cost.
 constexpr int kRescanFactor = 200;
 
-std::chrono::nanoseconds ThreadCpuTime() {
-  timespec time{};
-  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
-}
-
 class MapsFile {
  public:
   explicit MapsFile(pid_t thread)

@@ -58,7 +58,6 @@ void GetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, size_t size) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
-  fs.kernel_cache().NoteXattr(name);
   if (name == kStatsName && ino == FUSE_ROOT_ID) return ReplyValue(req, StatsJson(fs.client().Stats()), size);
   if (name == kErrorName) {
     // What failed here; otherwise what the master refused, to whomever.
@@ -85,7 +84,6 @@ void SetXattr(fuse_req_t req, fuse_ino_t ino, const char* name, const char* valu
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   const InodeId inode = fs.ToInode(ino);
-  fs.kernel_cache().NoteXattr(name);
   if (name == kErrorName || name == kStatsName) {
     fuse_reply_err(req, EPERM);
     return;

@@ -123,7 +123,7 @@ def facts_of(arguments, rounds, settings, failed, stolen):
     if arguments.link is not None:
         rate = f"{arguments.link} Mbit/s ({arguments.link / 8:g} MB/s) each way" if arguments.link else "unlimited rate"
         facts.append(f"the client is in its own network namespace, behind a link of {rate}; traffic among the servers is not limited. "
-                     "Rows marked 1 ms have that round trip. Traffic counts both directions and all headers. `names=uncached` applies to Cairn only")
+                     "Rows marked 1 ms have that round trip. Traffic counts both directions and all headers")
     facts += [f"{name}: {text}" for name, text in settings.items() if name not in failed]
     facts += [f"{name}: not measured, it failed: {why.splitlines()[0]}" for name, why in failed.items()]
     if any(share >= 0.005 for shares in stolen.values() for share in shares):

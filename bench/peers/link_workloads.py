@@ -152,18 +152,15 @@ class LinkWorkloads:
             mount.wait(60)
 
     def names(self) -> None:
-        """Cairn runs as on a kernel before 6.16; the other systems keep their defaults."""
-        run("tar", "-xf", self.inputs.tar, "-C", self.system.mount_point)
+        tree = self.system.mount_point / "names"
+        run("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, tree)
         settle(self.system)
-        tree = self.system.mount_point / "tree"
-        if isinstance(self.system, RemoteCairn):
-            self.system.mount_options = "names=uncached"
         self.remount()
-        for row in ("cold", "again"):
-            self.recorder.timed(f"ls -lR, {row}, names=uncached", "s", lambda: run("ls", "-lR", tree))
-        self.recorder.timed("rm -rf, names=uncached", "s", lambda: run("rm", "-rf", tree))
-        if isinstance(self.system, RemoteCairn):
-            self.system.mount_options = "rw"
+        self.recorder.timed("ls -lR, cold", "s", lambda: run("ls", "-lR", tree))
+        for row, command in (("ls -lR", ["ls", "-lR", tree]), ("git status", ["git", "-C", tree, "status"])):
+            run(*command)
+            self.recorder.timed(f"{row}, again", "s", lambda: run(*command))
+        run("rm", "-rf", tree)
 
     def image(self) -> None:
         if not isinstance(self.system, RemoteCairn):

@@ -17,7 +17,6 @@
 #include <thread>
 #include <utility>
 
-#include "fuse/mount_namespaces.h"
 #include "fuse/mountpoint.h"
 #include "tests/fuse/mounted_test.h"
 
@@ -204,29 +203,26 @@ TEST_F(MountTest, DirectWritersOfOneFileDoNotTakeTurns) {
               std::string(4096, 'a') + std::string(4096, 'b') + std::string(4096, 'c') + std::string(4096, 'a'));
 }
 
-TEST_F(MountTest, CachedNamesAndAttributesGoWhenTheLeaseGoes) {
-  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
+TEST_F(MountTest, CachedAttributesGoWhenTheLeaseGoes) {
   cluster_->valid_ns = cluster_->negative_ns = kAMinute;
   FakeClient other(cluster_);
   EXPECT_NE(access(Path("new").c_str(), F_OK), 0);
-  const int lookups = cluster_->Calls("lookup");
-  EXPECT_NE(access(Path("new").c_str(), F_OK), 0);
-  EXPECT_EQ(cluster_->Calls("lookup"), lookups) << "the kernel did not cache that the name is absent";
   const auto made = other.Mknod({}, kRootInode, "new", client::FileType::kRegular, 0644, 0);
   ASSERT_TRUE(made.ok());
   cache_.InvalidateNames(kRootInode);
   EXPECT_EQ(access(Path("new").c_str(), F_OK), 0);
 
   struct stat info {};
-  ASSERT_EQ(stat(Path("new").c_str(), &info), 0);
+  const net::Socket file(open(Path("new").c_str(), O_PATH));
+  ASSERT_EQ(fstat(file.fd(), &info), 0);
   const int calls = cluster_->Calls("lookup") + cluster_->Calls("getattr");
-  ASSERT_EQ(stat(Path("new").c_str(), &info), 0);
+  ASSERT_EQ(fstat(file.fd(), &info), 0);
   EXPECT_EQ(cluster_->Calls("lookup") + cluster_->Calls("getattr"), calls) << "attributes were not cached";
   client::SetAttributes change;
   change.size = 777;
   ASSERT_TRUE(other.SetAttr({}, made->attr.inode, change).ok());
   cache_.InvalidateInode(made->attr.inode, true);
-  ASSERT_EQ(stat(Path("new").c_str(), &info), 0);
+  ASSERT_EQ(fstat(file.fd(), &info), 0);
   EXPECT_EQ(info.st_size, 777);
 }
 
@@ -265,50 +261,15 @@ TEST_F(MountTest, NamesAreInvalidatedWhileTheirDirectoryIsLocked) {
 
 // The kernel moves names with the time that they have left.
 TEST_F(MountTest, AnExchangeCarriesNoNameIntoADirectoryWithoutALease) {
-  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
   cluster_->valid_ns = cluster_->negative_ns = kAMinute;
   ASSERT_EQ(mkdir(Path("leased").c_str(), 0755), 0);
-  WriteFile("leased/y", "y");
-  WriteFile("x", "x");
+  for (const char* name : {"leased/y", "x"}) ASSERT_EQ(mkdir(Path(name).c_str(), 0755), 0);
   cluster_->unleased_directory = kRootInode;
   ASSERT_EQ(renameat2(AT_FDCWD, Path("x").c_str(), AT_FDCWD, Path("leased/y").c_str(), RENAME_EXCHANGE), 0);
-  ASSERT_TRUE(FakeClient(cluster_).Unlink({}, kRootInode, "x").ok());
+  ASSERT_TRUE(FakeClient(cluster_).Rmdir({}, kRootInode, "x").ok());
   const int lookups = cluster_->Calls("lookup");
   EXPECT_NE(access(Path("x").c_str(), F_OK), 0);
   EXPECT_GT(cluster_->Calls("lookup"), lookups);
-}
-
-TEST_F(MountTest, AListingLeavesTheKernelTheNamesThatItHas) {
-  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
-  cluster_->valid_ns = kAMinute;
-  const auto began = std::chrono::steady_clock::now();
-  WriteFile("file", "x");
-  ASSERT_EQ(std::distance(std::filesystem::directory_iterator(mountpoint_), {}), 1);
-  const int lookups = cluster_->Calls("lookup");
-  EXPECT_EQ(access(Path("file").c_str(), F_OK), 0);
-  if (std::chrono::steady_clock::now() - began > KernelCache::kLongestNameTimeout / 2) GTEST_SKIP() << "this machine stood still";
-  EXPECT_EQ(cluster_->Calls("lookup"), lookups);
-}
-
-TEST_F(MountTest, WhatWasListedIsNotLookedUpUntilNamesAreDropped) {
-  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
-  cluster_->valid_ns = kAMinute;
-  FakeClient other(cluster_);
-  ASSERT_TRUE(other.Mknod({}, kRootInode, "file", client::FileType::kRegular, 0644, 0).ok());
-  DIR* const directory = opendir(mountpoint_.c_str());
-  ASSERT_NE(directory, nullptr);
-  const auto began = std::chrono::steady_clock::now();
-  ASSERT_NE(readdir(directory), nullptr);
-  const int lookups = cluster_->Calls("lookup");
-  struct stat info {};
-  EXPECT_EQ(stat(Path("file").c_str(), &info), 0);
-  EXPECT_TRUE(cluster_->Calls("lookup") == lookups || std::chrono::steady_clock::now() - began > KernelCache::kLongestNameTimeout / 2);
-
-  ASSERT_TRUE(other.Unlink({}, kRootInode, "file").ok());
-  cache_.InvalidateNames(kRootInode);
-  EXPECT_GE(std::chrono::steady_clock::now() - began, KernelCache::kAnswerTaken) << "nothing told the mount that the kernel has the listing";
-  EXPECT_NE(stat(Path("file").c_str(), &info), 0);
-  closedir(directory);
 }
 
 // With something mounted on a directory, by a process that has a mount namespace of its own, as containers do.
@@ -354,7 +315,6 @@ class SubmountTest : public MountTest {
 };
 
 TEST_F(SubmountTest, ItStaysWhenNamesGoAndNoNameIsStale) {
-  if (!cache_.name_timeouts()) GTEST_SKIP() << "this kernel cannot drop all names at once";
   cluster_->valid_ns = cluster_->negative_ns = kNanosPerSecond;
   MountInContainer();
   if (IsSkipped() || HasFatalFailure()) return;
@@ -365,35 +325,10 @@ TEST_F(SubmountTest, ItStaysWhenNamesGoAndNoNameIsStale) {
     cache_.InvalidateNames(kRootInode);
     EXPECT_EQ(access(Path(name).c_str(), F_OK), 0) << name;
     EXPECT_TRUE(StillMounted()) << name;
-    EXPECT_FALSE(cache_.name_timeouts()) << "or each recall would wait";
   }
-  EndContainer();
-  for (int i = 0; i < 2000 && !cache_.name_timeouts(); ++i) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(10));
-    cache_.InvalidateNames(kRootInode);
-  }
-  EXPECT_TRUE(cache_.name_timeouts());
-}
-
-TEST_F(SubmountTest, ItIsFoundWithoutLookingAtProcesses) {
-  const auto before = SubmountInAnyNamespace(mount_->device());
-  if (!before.ok()) GTEST_SKIP() << before.status().ToString();
-  EXPECT_EQ(*before, std::nullopt);
-  MountInContainer();
-  if (IsSkipped() || HasFatalFailure()) return;
-  const auto found = SubmountInAnyNamespace(mount_->device());
-  ASSERT_TRUE(found.ok()) << found.status().ToString();
-  EXPECT_TRUE(found->value_or("").ends_with(Path("volume"))) << found->value_or("none");
-}
-
-TEST_F(SubmountTest, UncachedNamesAreNeverDropped) {
-  MountWith("names=uncached");
-  cache_.InvalidateNames(kRootInode);
-  EXPECT_EQ(cache_.invalidations(), 0u);
 }
 
 TEST_F(MountTest, UncachedNamesAreLookedUpEachTime) {
-  MountWith("names=uncached");
   cluster_->valid_ns = cluster_->negative_ns = kAMinute;
   EXPECT_NE(access(Path("new").c_str(), F_OK), 0);
   FakeClient other(cluster_);
@@ -402,7 +337,6 @@ TEST_F(MountTest, UncachedNamesAreLookedUpEachTime) {
 }
 
 TEST_F(MountTest, UncachedNamesDoNotRepeatTheLookupsOfAPath) {
-  MountWith("names=uncached");
   cluster_->valid_ns = kAMinute;
   for (const char* name : {"a", "a/b", "a/b/c"}) ASSERT_EQ(mkdir(Path(name).c_str(), 0755), 0);
   WriteFile("a/b/c/file", "x");
@@ -416,7 +350,6 @@ TEST_F(MountTest, UncachedNamesDoNotRepeatTheLookupsOfAPath) {
 }
 
 TEST_F(MountTest, ARecallOutlastsTheNamesOfAPath) {
-  MountWith("names=uncached");
   cluster_->valid_ns = cluster_->negative_ns = kAMinute;
   FakeClient other(cluster_);
   const auto target = other.Mkdir({}, kRootInode, "target", 0755);

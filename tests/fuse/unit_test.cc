@@ -9,7 +9,6 @@
 #include "fuse/lookup_counts.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
-#include "fuse/submounts.h"
 
 namespace cairn::fuse {
 namespace {
@@ -26,15 +25,14 @@ TEST(MountOptionsTest, SourcesNameMastersAndADirectory) {
   }
 }
 
-TEST(SubmountsTest, OnlyWhatStandsOnTheDeviceCounts) {
+TEST(MountRootsTest, OnlyBindMountsOfTheDeviceCount) {
   const std::string table =
-      "20 20 8:1 / / rw - ext4 /dev/sda1 rw\n"
       "31 20 0:53 / /mnt/cairn rw - fuse.cairn cairn://h:9400 rw\n"
-      "32 20 0:53 /home /home rw - fuse.cairn cairn://h:9400 rw\n"
-      "33 20 0:54 / /mnt/cairn2 rw - tmpfs none rw\n";
-  EXPECT_EQ(SubmountIn(table, "0:53"), std::nullopt);
-  EXPECT_EQ(SubmountIn("19 32 0:60 / /home/me/tmp rw - tmpfs none rw\n" + table, "0:53"), "/home/me/tmp");
-  EXPECT_EQ(SubmountIn("7 7 0:53 / / rw - fuse.cairn cairn://h:9400 rw\n", "0:53"), std::nullopt) << "the root is its own parent";
+      "32 20 0:53 /my\\040app\r.conf /etc/app.conf rw - fuse.cairn cairn://h:9400 rw\n"
+      "33 20 0:530 /0:53 /mnt/other rw - tmpfs none rw\n"
+      "34 20 0:53 /old//deleted /etc/old rw - fuse.cairn cairn://h:9400 rw\n"
+      "35 20 0:53";
+  EXPECT_EQ(MountRootsIn(table, "0:53"), (std::map<uint64_t, std::string>{{32, "/my app\r.conf"}, {34, "/old//deleted"}}));
 }
 
 TEST(MountOptionsTest, OptionsOfFstabAreUnderstood) {
@@ -47,7 +45,6 @@ TEST(MountOptionsTest, OptionsOfFstabAreUnderstood) {
           .ok());
   EXPECT_EQ(options.threads, 8U);
   EXPECT_EQ(options.dirty_limit_bytes, 64ull << 20);
-  EXPECT_FALSE(options.cache_names);
   EXPECT_EQ(LibraryOptions(options),
             "default_permissions,subtype=cairn,fsname=cairn://h:9400/a\\\\b,rw,allow_other,noatime");
   options.privileged = true;

@@ -70,7 +70,7 @@ sample(rsync_test CAIRN_RSYNC_SEEDS 4)
 sample(masters_tails_test CAIRN_FAILOVERS 4)
 sample(s3_mounts_test CAIRN_MODEL_RUNS 1)
 sample(service_sim_test GTEST_FILTER
-  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:*.ASyncFails*:*.APowerCut*:ServiceRegistry.*)
+  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:*.ASyncFails*:*.APowerCut*:*.TimesOutlast*:ServiceRegistry.*)
 sample(snapshots_model_test CAIRN_MODEL_RUNS 4)
 sample(store_accident_test GTEST_FILTER -*/xfs:*/btrfs)
 sample_cases(cold_losses_test "two_destroyed or a_delete or rotten")
@@ -86,7 +86,7 @@ sample_cases(snapshots_sharing_test "stay_shared or restore_adopts")
 set(scalable
   appends_dead_mount_test cluster_drain_failure_test cluster_mount_outage_test cluster_policy_change_test
   cluster_rebalance_test cluster_repair_pace_test cluster_server_admin_test cluster_skewed_test cluster_slow_server_test
-  coherence_appends_test coherence_programs_test packages_test programs_databases_test programs_large_directory_test
+  coherence_appends_test coherence_programs_test hosts_names_test packages_test programs_databases_test programs_large_directory_test
   power_rollbacks_test programs_programs_test programs_systems_test snapshots_fork_test snapshots_instant_test)
 set_tests_properties(${scalable} PROPERTIES LABELS sizes)
 if(DEFINED ENV{CAIRN_LONG_TESTS})
