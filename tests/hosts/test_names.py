@@ -15,7 +15,7 @@ SECONDS = 600 if os.environ.get("CAIRN_LONG_TESTS") else 12
 PROGRAMS = {
     "git": "date +%N >file; git status -s; git add file; git -c user.name=a -c user.email=a@b commit -qm x",
     "make": "date +%N >source; make -s; cmp source product",
-    "itself": """./shell -c 'exec "$(readlink /proc/$$/exe)" -c "/bin/pwd -P"'""",
+    "itself": """./shell -c 'sleep 0.1; ls shell; exec "$(readlink /proc/$$/exe)" -c "/bin/pwd -P"'""",
 }
 
 
