@@ -12,7 +12,6 @@ class TimesDrill {
   explicit TimesDrill(Cluster& cluster) : cluster_(cluster), world_(cluster.world) {}
 
   void Run(const Site& site) {
-    ClientNode& writer = *cluster_.clients.back();
     const bool power_cut = world_.Chance(300);
     const bool overwritten = world_.Chance(300);
     cluster_.Do("a file is copied with its times", [&](const App& app) -> Status {
@@ -21,21 +20,25 @@ class TimesDrill {
       if (overwritten) CAIRN_RETURN_IF_ERROR(Overwrite(app));
       world_.At(world_.now(), [&] {
         for (const auto& server : cluster_.servers) power_cut ? server->LosePower() : server->Crash();
-        if (overwritten) writer.Crash();
+        if (overwritten) RestartWriter();
       });
       return Status::Ok();
     });
     cluster_.RunFor(4'000);  // for the write-back
-    if (!overwritten) writer.Crash();
+    if (!overwritten) RestartWriter();
     for (const auto& server : cluster_.servers) server->Boot();
-    writer.Boot();
     cluster_.RunFor(20'000);
-    cluster_.Do("the file is read", [&](const App& app) { return Judge(app); });
+    cluster_.Do("the file is read", [&](const App& app) { return Judge(app, overwritten); });
   }
 
  private:
   static constexpr size_t kBytes = 4000;  // no whole cells, which would name their writer
   static constexpr client::TimeSpec kCopiedTime{1'577'836'800, 7};
+
+  void RestartWriter() {
+    cluster_.clients.back()->Crash();
+    cluster_.clients.back()->Boot();
+  }
 
   Status Copy(const App& app, const Site& site) {
     CAIRN_ASSIGN_OR_RETURN(const client::Created file,
@@ -59,7 +62,7 @@ class TimesDrill {
     return app.client.Close(handle);
   }
 
-  Status Judge(const App& app) {
+  Status Judge(const App& app, bool overwritten) {
     std::vector<std::byte> found(kBytes);
     CAIRN_ASSIGN_OR_RETURN(const client::Handle handle, app.client.Open(app.caller, inode_, {}));
     const Status read = app.client.Read(handle, 0, found).status();
@@ -68,6 +71,7 @@ class TimesDrill {
     CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, app.client.GetAttr(app.caller, inode_));
     const bool same = found == copied_;
     world_.Mark(same ? "a closed file outlived its writer" : "a closed file changed after its times");
+    if (same && overwritten) return Status::Ok();  // a lost write may have left its time
     if (same != (entry.attr.mtime == kCopiedTime))
       world_.Fail(fmt::format("times: a closed file's content is {}, and its mtime is {}",
                               same ? "unchanged" : "another", entry.attr.mtime.seconds));
