@@ -49,6 +49,22 @@ def _may_hold_matches(directory: str, pattern: str) -> bool:
     return True
 
 
+def _way_to(path: str) -> Iterator[str]:
+    yield path
+    while path != (parent := posixpath.dirname(path)):
+        yield (path := parent)
+
+
+def _keep(path: str, folders: list[str] | dict[str, Any], wanted: Callable[[str], bool]) -> None:
+    """Prunes a step of the base class's walk."""
+    unwanted = {name for name in folders if not wanted(posixpath.join(path, name))}
+    if isinstance(folders, list):
+        folders[:] = [name for name in folders if name not in unwanted]
+    else:
+        for name in unwanted:
+            del folders[name]
+
+
 class Aliases:
     """Chooses one of the paths to each directory. It remembers what it has seen, so use one per search."""
 
@@ -56,24 +72,61 @@ class Aliases:
         self._system = system
         self._inodes: dict[str, int | str] = {}
         self._ranks = {"/": (0, 0)}
+        self._listed: set[int | str] = set()  # the directories whose files a walk has given to its caller
+        self._shown: set[str] = set()
+        self._pruned: set[str] = set()
 
     def distinct(self, paths: Iterable[str]) -> set[str]:
         """One path for each directory entry."""
         return self._best(paths, lambda one: (self._inode(posixpath.dirname(one)), posixpath.basename(one)),
                           posixpath.dirname)
 
-    def walk_once(self, steps: Iterable[Any], top: str, maxdepth: int | None) -> Iterator[Any]:
-        """Filters a walk. Only one that passes a link or a hidden name has to look ahead."""
-        seen, passed_over = set(), None
-        for step in steps:
-            if passed_over is None and self._rank(step[0]) > self._rank(top):
-                ahead = {each[0] for each in AllPaths(self._system, lambda _: False).walk(top, maxdepth)}
-                passed_over = ahead - self._best(ahead, self._inode, str)
-            if step[0] not in (passed_over or ()) and self._inode(step[0]) not in seen:
-                seen.add(self._inode(step[0]))
-                yield step
-            elif maxdepth is None:  # with one, this path may reach deeper than the chosen one
-                step[1].clear()
+    def walk_once(self, steps: Iterable[Any], again: Callable[[], Iterable[Any]], top: str,
+                  maxdepth: int | None, topdown: bool) -> Iterator[Any]:
+        """Filters a walk. Only one that passes a link or a hidden name has to look ahead.
+
+        If the caller prunes the path that was chosen for a directory, a further pass takes the next best.
+        """
+        ahead: set[str] | None = None
+        chosen: set[str] = set()
+        ways: set[str] = set()
+        while steps:
+            pruned_before = len(self._pruned)
+            for path, folders, files in steps:
+                if not topdown:  # the caller's edits prune nothing
+                    self._pruned.clear()
+                if ahead is None and self._rank(path) > self._rank(top):
+                    ahead = set(self._look_ahead(top, maxdepth, topdown))
+                    chosen, ways = self._choose(ahead)
+                if (path in chosen or path not in (ahead or ())) and self._inode(path) not in self._listed:
+                    self._listed.add(self._inode(path))
+                    yield from self._show(path, folders, files)
+                elif topdown and path in ways and path not in self._shown:  # so that the caller can prune it
+                    yield from self._show(path, folders, type(files)())
+                else:
+                    _keep(path, folders, ways.__contains__)
+            if not topdown or not ahead or len(self._pruned) == pruned_before:
+                return
+            chosen, ways = self._choose(ahead)
+            steps = again() if chosen else ()
+
+    def _look_ahead(self, top: str, maxdepth: int | None, topdown: bool) -> Iterator[str]:
+        for path, folders, _ in AllPaths(self._system, lambda _: False).walk(top, maxdepth, topdown=topdown):
+            _keep(path, folders, lambda below: below not in self._pruned)
+            yield path
+
+    def _choose(self, paths: set[str]) -> tuple[set[str], set[str]]:
+        """The best open path to each directory that is not listed yet, and all directories on those paths."""
+        chosen = self._best((path for path in paths if self._inode(path) not in self._listed
+                             and self._pruned.isdisjoint(_way_to(path))), self._inode, str)
+        return chosen, {step for path in chosen for step in _way_to(path)}
+
+    def _show(self, path: str, folders: Any, files: Any) -> Iterator[Any]:
+        _keep(path, folders, lambda below: below not in self._pruned)
+        offered = set(folders)
+        self._shown.add(path)
+        yield path, folders, files
+        self._pruned.update(posixpath.join(path, name) for name in offered.difference(folders))
 
     def _best(self, paths: Iterable[str], identity: Callable[[str], Any],
               directory: Callable[[str], str]) -> set[str]:

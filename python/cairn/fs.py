@@ -161,10 +161,11 @@ class CairnFileSystem(AbstractFileSystem):  # type: ignore[misc]
         except (FileNotFoundError, NotADirectoryError):
             return False
 
-    def walk(self, path: str, maxdepth: int | None = None, *arguments: Any, **kwargs: Any) -> Any:
-        """Lists a directory once, however many links lead to it."""
-        steps = AllPaths(self).walk(path, maxdepth, *arguments, **kwargs)
-        return Aliases(self).walk_once(steps, self._strip_protocol(path), maxdepth)
+    def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, *arguments: Any,
+             **kwargs: Any) -> Any:
+        """Lists a directory's files once, however many links lead to it."""
+        walk = functools.partial(AllPaths(self).walk, path, maxdepth, topdown, *arguments, **kwargs)
+        return Aliases(self).walk_once(walk(), walk, self._strip_protocol(path), maxdepth, topdown)
 
     def glob(self, path: str, *arguments: Any, **kwargs: Any) -> Any:
         """Chooses among the matches, because a pattern may match a link but not what it leads to."""

@@ -9,6 +9,7 @@ from unittest import mock
 import cairn
 import fsspec
 import pytest
+from cairn._fs_search import AllPaths
 from cairn.fs import CairnFileSystem
 from cluster import wait_until
 
@@ -90,6 +91,53 @@ def test_a_search_lists_a_file_once(fs, top, links, found):
     for name in links:
         assert fs.glob(f"{top}/set/{name}*/in/*") == [f"{top}/set/{name}/in/part"]
         assert fs.cat(f"{top}/copy/{name}/in/part") == b"1"
+
+
+@pytest.fixture
+def prunable(monkeypatch):
+    """The walk of Debian's fsspec ignores the caller's edits. This makes it follow them, as later ones do."""
+    def walk(self, path, maxdepth=None, topdown=True, **kwargs):
+        if not topdown:
+            yield from original(self, path, maxdepth, topdown, **kwargs)
+            return
+        for step in original(self, path, 1, **kwargs):
+            yield step
+            for name in step[1] if maxdepth != 1 else ():
+                yield from self.walk(f"{path}/{name}", maxdepth and maxdepth - 1, **kwargs)
+
+    original = fsspec.AbstractFileSystem.walk
+    if fsspec.__version__ < "2024":
+        monkeypatch.setattr(fsspec.AbstractFileSystem, "walk", walk)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_a_walk_lists_once_what_any_path_that_is_not_pruned_leads_to(fs, top, prunable, seed):
+    def listed(system, skipped, **options):
+        found = []
+        for path, folders, files in system.walk(top, **options):
+            found += [name for name in files if name.startswith("file")]
+            for name in [name for name in folders if {name, f"{path}/{name}"} & skipped]:
+                folders.pop(name) if options["detail"] else folders.remove(name)
+        return sorted(found)
+
+    chance, folders, links = random.Random(seed), [top], []
+    for number in range(10):
+        path = f"{chance.choice(folders)}/{chance.choice('_amz')}{number}"
+        if number < 7:
+            fs.pipe(f"{path}/file{number}", b"")
+            folders.append(path)
+        else:
+            fs.connection.symlink(chance.choice(folders[1:]), path)
+            links.append(path)
+    names = folders + links + [os.path.basename(path) for path in folders + links]
+    for _ in range(25):
+        skipped = set(chance.sample(names, chance.randrange(5)))
+        options = {"maxdepth": chance.choice([None, None, 2, 3, 4]), "topdown": chance.random() < 0.8,
+                   "detail": chance.random() < 0.5}
+        assert listed(fs, skipped, **options) == sorted(set(listed(AllPaths(fs), skipped, **options)))
+    for depth in (None, 2, 3):
+        found = [name for name in map(os.path.basename, fs.find(top, depth)) if name.startswith("file")]
+        assert sorted(found) == listed(fs, set(), maxdepth=depth)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="changing the user needs root")
