@@ -5,6 +5,8 @@
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -15,6 +17,7 @@
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
+#include <vector>
 
 #include "common/private_files.h"
 #include "common/replace_file.h"
@@ -47,10 +50,60 @@ void RaiseOpenFileLimit(uint64_t wanted) {
   _exit(WIFEXITED(status) && WEXITSTATUS(status) != 0 ? WEXITSTATUS(status) : kExitFailure);
 }
 
+// Otherwise a file of the daemon would get that number, and be logged to or replaced.
+void OpenClosedStandardStreams() {
+  for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+    if (fcntl(fd, F_GETFD) < 0) (void)open("/dev/null", O_RDWR);
+  }
+}
+
+// Returns the starter's descriptors above the standard streams, and withholds them from children such as fusermount3.
+// One that a flag names as /dev/fd/N is left out, because a reload or restart opens it again.
+std::vector<int> TakeInheritedDescriptors() {
+  std::vector<int> inherited;
+  const auto flags = ReadSmallFile("/proc/self/cmdline");
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
+    const int fd = std::stoi(entry.path().filename());
+    const auto named = [&](char end) { return flags.ok() && flags->find(fmt::format("/fd/{}{}", fd, end)) != std::string::npos; };
+    if (named('\0') || named(',') || named('/')) continue;
+    if (fd > STDERR_FILENO && fcntl(fd, F_GETFD) == 0 && fcntl(fd, F_SETFD, FD_CLOEXEC) == 0) inherited.push_back(fd);
+  }
+  return inherited;
+}
+
+// Whether a reader may wait for the end of standard error. A container's own log ends only with the container.
+bool StandardErrorIsCollected() {
+  struct stat own {}, init {};
+  if (fstat(STDERR_FILENO, &own) != 0 || !(S_ISFIFO(own.st_mode) || S_ISSOCK(own.st_mode))) return false;
+  return std::ranges::none_of(std::initializer_list<const char*>{"/proc/1/fd/1", "/proc/1/fd/2"}, [&](const char* path) {
+    return stat(path, &init) == 0 && init.st_dev == own.st_dev && init.st_ino == own.st_ino;
+  });
+}
+
+// Unlike syslog(3), a descriptor also carries the message of a failed assertion, and outlasts a mount's restart.
+bool SendStandardErrorToSystemLog() {
+  const sockaddr_un address{.sun_family = AF_UNIX, .sun_path = "/dev/log"};
+  for (const int type : {SOCK_DGRAM, SOCK_STREAM}) {
+    const int fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
+    if (fd < 0) continue;
+    const bool connected = connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
+    if (connected) {
+      CAIRN_LOG(Info, "the log continues in the system log");
+      dup2(fd, STDERR_FILENO);
+    }
+    close(fd);
+    if (connected) return true;
+  }
+  CAIRN_LOG(Warning, "the rest of the log is discarded: standard error is a pipe and there is no system log; use --log-file");
+  return false;
+}
+
 }  // namespace
 
 struct Daemon::State {
   DaemonOptions options;
+  std::vector<int> inherited_fds;
   int signal_fd = -1;
   int wake_fd = -1;
   int ready_fd = -1;
@@ -64,7 +117,14 @@ Result<std::unique_ptr<Daemon>> Daemon::Start(const DaemonOptions& options) {
   State& state = *daemon->state_;
   state.options = options;
 
+  OpenClosedStandardStreams();
   if (options.background) {
+    state.inherited_fds = TakeInheritedDescriptors();
+    // They are rotated or removed after the daemon has left this directory.
+    for (std::string* path : {&state.options.log.file, &state.options.pid_file}) {
+      std::error_code error;
+      if (const auto absolute = std::filesystem::absolute(*path, error); !error) *path = absolute;
+    }
     int fds[2];
     if (pipe2(fds, O_CLOEXEC) != 0) return ErrnoStatus(errno, "pipe");
     const pid_t child = fork();
@@ -75,10 +135,9 @@ Result<std::unique_ptr<Daemon>> Daemon::Start(const DaemonOptions& options) {
     }
     close(fds[0]);
     state.ready_fd = fds[1];
-    setsid();
   }
 
-  CAIRN_RETURN_IF_ERROR(SetUpLogging(options.log));
+  CAIRN_RETURN_IF_ERROR(SetUpLogging(state.options.log));
   RaiseOpenFileLimit(options.max_open_files);
 
   signal(SIGPIPE, SIG_IGN);
@@ -118,13 +177,17 @@ Status Daemon::Ready() {
     state.pid_file_written = true;
   }
   if (state.ready_fd >= 0) {
+    // Not earlier: while autofs waits for a mount, it blocks all but its own process group at the mount point.
+    setsid();
     // From here on nobody reads our terminal output: let go of the starter's descriptors.
     const int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (null_fd < 0) return ErrnoStatus(errno, "open /dev/null");
     dup2(null_fd, STDIN_FILENO);
     dup2(null_fd, STDOUT_FILENO);
-    if (!state.options.log.file.empty()) dup2(null_fd, STDERR_FILENO);
+    if (!state.options.log.file.empty() || (StandardErrorIsCollected() && !SendStandardErrorToSystemLog()))
+      dup2(null_fd, STDERR_FILENO);
     close(null_fd);
+    for (const int fd : state.inherited_fds) close(fd);
     if (chdir("/") != 0) return ErrnoStatus(errno, "chdir /");
     const char byte = 'r';
     while (write(state.ready_fd, &byte, 1) < 0 && errno == EINTR) {

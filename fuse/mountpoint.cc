@@ -164,10 +164,12 @@ std::vector<MountInfo> AllMounts() {
 }
 
 Result<MountState> ProbeMount(const std::string& path, int timeout_ms) {
-  if (!FindMount(path)) return MountState::kNotMounted;
+  // An automounter's trigger is there to be mounted over.
+  if (const auto mount = FindMount(path); !mount || mount->type == "autofs") return MountState::kNotMounted;
   const pid_t pid = fork();
   if (pid < 0) return ErrnoStatus(errno, "fork");
   if (pid == 0) {
+    close_range(0, ~0U, 0);  // stuck in a mount that hangs, it would keep the caller's pipes open
     struct statvfs info {};
     if (statvfs(path.c_str(), &info) == 0) _exit(0);
     _exit(errno == ENOTCONN || errno == ECONNABORTED ? 1 : 2);
