@@ -39,7 +39,7 @@ install(FILES ${units}/cairn-s3.service DESTINATION lib/systemd/system COMPONENT
 install(FILES ${units}/s3.conf DESTINATION /etc/cairn COMPONENT s3)
 install(FILES ${units}/mnt-cairn.mount DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-client/examples COMPONENT client)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/scripts/monitoring/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-server/examples COMPONENT server)
-install(PROGRAMS ${CMAKE_SOURCE_DIR}/scripts/mount.fuse.cairn DESTINATION /sbin COMPONENT client)
+install(PROGRAMS ${CMAKE_SOURCE_DIR}/scripts/mount.fuse.cairn ${CMAKE_SOURCE_DIR}/scripts/umount.fuse.cairn DESTINATION /sbin COMPONENT client)
 # The manual keeps the layout of the repository, so that its links work (tests/docs).
 install(FILES README.md CONTRIBUTING.md DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn COMPONENT common)
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn COMPONENT common)

@@ -5,6 +5,7 @@
 #include "cli/admin/status_check.h"
 #include "cli/core/context.h"
 #include "cli/local/masters.h"
+#include "cli/local/mount_exit.h"
 #include "cli/local/up.h"
 
 namespace cairn::cli {
@@ -86,7 +87,11 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   CLI::App* umount = app.add_subcommand("umount", "Unmount Cairn and wait for its write-back; also a mount whose process died");
   umount->add_option("mountpoint", *mountpoint, "Where it is mounted")->required();
   umount->add_flag("--lazy", *lazy, "Detach now, end when its last user is gone");
-  umount->callback([&context, mountpoint, lazy] { context.Report(RunUmount(context, *mountpoint, *lazy)); });
+  auto await = std::make_shared<bool>(false);
+  umount->add_flag("--await-device", *await, "For umount.fuse.cairn: only wait, for the former mount with this MAJOR:MINOR")->group("");
+  umount->callback([&context, mountpoint, lazy, await] {
+    context.Report(*await ? MountExit(*mountpoint).Await() : RunUmount(context, *mountpoint, *lazy));
+  });
 }
 
 }  // namespace cairn::cli

@@ -16,7 +16,7 @@ namespace cairn::cli {
 
 class MountExit {
  public:
-  // `device`: "0:53". Construct while it is still mounted.
+  // `device`: "0:53". Construct while it is still mounted, or Await may miss the outcome.
   explicit MountExit(std::string device);
 
   // Waits for as long as the process answers; its own write timeout bounds that. An error says why the

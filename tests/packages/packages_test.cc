@@ -153,7 +153,7 @@ class PackagesTest : public ::testing::Test {
       dpkg-query -W -f '${Description}' $p | grep "$commit"
     done)sh");
     Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ldd /usr/bin/$p > /tmp/ldd; ! grep 'not found' /tmp/ldd || exit 1; done");
-    Works("test -x /sbin/mount.fuse.cairn; test -s /usr/share/doc/cairn/docs/operations/install.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
+    Works("test -x /sbin/mount.fuse.cairn; test -x /sbin/umount.fuse.cairn; test -s /usr/share/doc/cairn/docs/operations/install.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
     Works("test -s /usr/share/doc/cairn/README.md; test -s /usr/share/doc/cairn/docs/operations/upgrades.md");
     Works(std::string("for p in ") + kPackages + "; do test -s /usr/share/doc/$p/copyright; done");
     if (In("command -v systemd-analyze").exit_code == 0) {
