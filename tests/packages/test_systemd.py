@@ -16,6 +16,23 @@ RequiresMountsFor=/mnt/cairn
 ExecStart=/bin/sh -ec 'while :; do echo x >> /mnt/cairn/log; echo x >> /root/log; sleep 0.1; done'
 ExecStopPost=/bin/sh -ec 'sleep 3; echo last | dd of=/mnt/cairn/last conv=fsync'
 """
+# Its last files are not synced yet when it ends, because the chunkserver pauses.
+COPIER = """[Unit]
+{order}
+[Service]
+ExecStart=/bin/sh -ec 'cd {target}; exec sleep infinity'
+ExecStop=/bin/sh -ec 'sleep 2; cp -p /root/dated/* {target}; \\
+  p=$$(systemctl show --value -p MainPID cairn-chunkserver); kill -STOP $$p; (sleep 4; kill -CONT $$p) &'
+KillMode=process
+"""
+# Stops where the network and the servers do.
+WITNESS = """[Unit]
+Before=remote-fs-pre.target
+[Service]
+RemainAfterExit=yes
+ExecStop=/bin/sh -c 'tail -qn 1 /var/log/cairn/mount-*.log > /root/witnessed'
+"""
+AUTOFS = os.path.exists("/dev/autofs")
 
 
 class Container:
@@ -31,13 +48,15 @@ class Container:
         for name in ("etc/systemd/system", "etc/cairn", "var/lib/cairn", "srv/cairn", "etc/init.d"):
             shutil.rmtree(self.root / name, ignore_errors=True)
         (self.root / "etc/systemd/system").mkdir()
+        (self.root / "var/lib/man-db/auto-update").unlink(missing_ok=True)  # takes minutes in an emulator
         (self.root / "etc/fstab").write_text("")
         (self.root / "etc/machine-id").write_text("1" * 32 + "\n")
 
     def boot(self):
         self.process = subprocess.Popen(
             ["systemd-nspawn", "--boot", "--directory", self.root, "--private-network", "--register=no",
-             "--keep-unit", "--link-journal=no", "--console=read-only", "--bind=/dev/fuse"])
+             "--keep-unit", "--link-journal=no", "--console=read-only", "--bind=/dev/fuse",
+             *["--bind=/dev/autofs"] * AUTOFS])
         self.wait("systemctl is-active multi-user.target")
 
     def halt(self):
@@ -77,8 +96,12 @@ def host(namespaces, tmp_path_factory):
 
 def test_the_old_release_installs_and_joins(host):
     host.install(os.environ["CAIRN_OLD_PACKAGES"])
-    host.run("""echo 'certificate-lifetime = 20' >> /etc/cairn/master.conf
-        echo 'backup-dir = "/var/backups/cairn"' >> /etc/cairn/master.conf
+    host.run("echo 'certificate-lifetime = 20' >> /etc/cairn/master.conf")
+    start_cluster(host)
+
+
+def start_cluster(host):
+    host.run("""echo 'backup-dir = "/var/backups/cairn"' >> /etc/cairn/master.conf
         echo 'master = 127.0.0.1:9400' >> /etc/cairn/cairn.conf
         systemctl enable --now cairn-master""")
     host.wait("cairn token create --role chunkserver | cairn join -")
@@ -134,6 +157,43 @@ def test_a_writer_ends_before_the_servers_at_a_reboot(host):
     assert host.run("cat /mnt/cairn/log").startswith(host.run("cat /root/log"))
 
 
+def reboot_under_a_copier(host, mountpoint, ordered):
+    host.wait(f"echo probe | dd of={mountpoint}/probe conv=fsync")
+    target = host.run(f"mktemp -d -p {mountpoint}").strip()
+    units = host.root / "etc/systemd/system"
+    (units / "witness.service").write_text(WITNESS)
+    order = f"RequiresMountsFor={mountpoint}" if ordered else ""
+    (units / "copier.service").write_text(COPIER.format(order=order, target=target))
+    host.run("""mkdir -p /root/dated; cd /root/dated; seq 40 | split -l 1; touch -d @1577836800 *
+        rm -f /root/witnessed; systemctl daemon-reload; systemctl start witness copier""")
+    host.wait(f"readlink /proc/$(systemctl show --value -p MainPID copier)/cwd | grep -x {target}")
+    host.halt()
+    host.boot()
+    assert f"unmounted {mountpoint}" in host.run("cat /root/witnessed")
+    host.wait(f"diff -r /root/dated {target}")
+    assert host.run(f"stat -c %Y {target}/*").split() == ["1577836800"] * 40
+
+
+@pytest.mark.parametrize("ordered", [True, False])
+def test_a_shutdown_waits_for_the_mounts_last_sync(host, ordered):
+    reboot_under_a_copier(host, "/mnt/cairn", ordered)
+
+
+@pytest.mark.skipif(not AUTOFS, reason="this kernel has no autofs")
+def test_an_automount_starts_expires_and_is_awaited(host, binaries):
+    if not (host.root / "etc/cairn").exists():  # it runs alone, on another kernel
+        host.install(binaries.parent / "packages")
+        start_cluster(host)
+    options = "_netdev,bg,x-systemd.automount,x-systemd.idle-timeout=5"
+    host.run(f"""echo '127.0.0.1:9400 /mnt/auto fuse.cairn {options} 0 0' >> /etc/fstab
+        systemctl daemon-reload; systemctl start mnt-auto.automount""")
+    for _ in range(2):
+        host.run("grep -x old /mnt/auto/old")
+        host.wait("systemctl is-active mnt-auto.mount | grep -x inactive")
+    reboot_under_a_copier(host, "/mnt/auto", ordered=True)
+    host.run("systemctl stop mnt-auto.mount mnt-auto.automount; sed -i /automount/d /etc/fstab")
+
+
 def test_the_mirrors_unit_copies_a_volume(host):
     host.run("""cairn volume create projects; echo mirrored > /mnt/cairn/projects/file
         cairn up --dir /srv/b; b="cairn --master $(cat /srv/b/run/master.address)"
@@ -163,5 +223,6 @@ def test_the_archive_takes_over_from_the_packages(host, binaries):
     host.halt()
     host.boot()
     host.wait("grep -x old /mnt/cairn/old && echo new | dd of=/mnt/cairn/new conv=fsync")
+    host.run("test -x /sbin/umount.fuse.cairn")
     for unit in units.split():
         host.wait(f"readlink /proc/$(systemctl show --value -p MainPID {unit})/exe | grep ^/opt/cairn-")
