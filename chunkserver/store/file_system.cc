@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/log.h"
@@ -29,11 +30,13 @@ std::string FileSystemId(const std::string& directory) {
       return id;
     }
   }
-  struct statvfs space{};
-  if (statvfs(directory.c_str(), &space) == 0 && space.f_fsid != 0)
-    return "fs-" + std::to_string(space.f_fsid);
   struct stat info{};
-  return stat(directory.c_str(), &info) == 0 ? "dev-" + std::to_string(info.st_dev) : "";
+  if (stat(directory.c_str(), &info) != 0) return "";
+  std::string device = "dev-" + std::to_string(info.st_dev);
+  struct statvfs space{};
+  if (statvfs(directory.c_str(), &space) != 0 || space.f_fsid == 0) return device;
+  // Copies of one disk image have the same f_fsid. Without a block device, st_dev may differ between mounts.
+  return "fs-" + std::to_string(space.f_fsid) + (major(info.st_dev) != 0 ? "-" + device : "");
 }
 
 void SettleFreeSpace(const std::string& directory) {

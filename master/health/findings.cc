@@ -1,5 +1,6 @@
 #include "master/health/findings.h"
 
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -59,6 +60,23 @@ void AddSharedStorage(const ServerRegistry& servers, proto::StatusResponse* stat
   }
 }
 
+void AddClonedMachines(const ServerRegistry& servers, proto::StatusResponse* status) {
+  std::map<std::string, std::map<std::string, ServerId>> boots_by_host;
+  for (const auto& [id, server] : servers.all()) {
+    if (server.up && !server.host_id.empty()) boots_by_host[server.host_id].try_emplace(server.boot_id, id);
+  }
+  for (const auto& [host, boots] : boots_by_host) {
+    if (boots.size() < 2) continue;
+    std::set<ServerId> ids;
+    for (const auto& [boot, id] : boots) ids.insert(id);
+    std::string names;
+    for (const ServerId id : ids) names += (names.empty() ? "" : ", ") + ToString(id);
+    status->add_notes(names +
+                      " run on different machines with one machine id, so placement takes them for one host: "
+                      "give each its own /etc/machine-id, and restart its servers and mounts");
+  }
+}
+
 }  // namespace
 
 void AddServerFindings(const ServerRegistry& servers, const SessionRegistry& sessions,
@@ -79,6 +97,7 @@ void AddServerFindings(const ServerRegistry& servers, const SessionRegistry& ses
     }
   }
   AddSharedStorage(servers, status);
+  AddClonedMachines(servers, status);
 }
 
 void AddPolicyFindings(proto::StatusResponse* status) {

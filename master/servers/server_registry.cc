@@ -72,7 +72,9 @@ std::string UnreachableText(const ServerInfo& server) {
 }
 
 std::string FileSystemKey(const ServerInfo& server, const proto::DiskInfo& disk) {
-  return disk.file_system_id().empty() ? "disk/" + disk.disk_uuid() : server.host_id + "/" + disk.file_system_id();
+  if (disk.file_system_id().empty()) return "disk/" + disk.disk_uuid();
+  // Machines cloned from one image may agree in everything but their boot id.
+  return server.host_id + "/" + server.boot_id + "/" + disk.file_system_id();
 }
 
 bool TakesNewChunks(const proto::DiskInfo& disk) {
@@ -290,7 +292,7 @@ std::vector<proto::DiskInfo> ServerRegistry::Heartbeat(ServerInfo& server, const
   if (heartbeat.disks_size() == 0) return failed;
   for (const proto::DiskInfo& disk : heartbeat.disks()) {
     const bool before = std::any_of(server.disks.begin(), server.disks.end(), [&](const proto::DiskInfo& known) {
-      return known.failed() && known.disk_uuid() == disk.disk_uuid() && known.path() == disk.path();
+      return known.failed() && known.read_only() == disk.read_only() && known.disk_uuid() == disk.disk_uuid() && known.path() == disk.path();
     });
     if (disk.failed() && !before) failed.push_back(disk);
   }

@@ -56,6 +56,11 @@ TEST_F(UsableSpaceTest, ASharedFileSystemCountsOnce) {
   EXPECT_EQ(ServersSharingStorage(servers_), std::set<std::set<ServerId>>{pair});
 }
 
+TEST_F(UsableSpaceTest, ClonedMachinesCountEach) {
+  for (const char* boot : {"a", "b", "c"}) Add(servers_, 300, "image").boot_id = boot;
+  EXPECT_EQ(Free(), 300u);
+}
+
 TEST_F(UsableSpaceTest, OnlyDisksOfTheClassCount) {
   for (int i = 0; i < 3; ++i) Add(servers_, 100).disks[0].set_storage_class("ssd,fast");
   Add(servers_, 9000);
