@@ -1,4 +1,5 @@
 #include "common/durable_files.h"
+#include "common/shortage.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -13,7 +14,7 @@ namespace {
 namespace fs = std::filesystem;
 
 Status SyncPath(const std::string& path, int flags) {
-  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | flags);
+  const int fd = OutlastShortage([&] { return open(path.c_str(), O_RDONLY | O_CLOEXEC | flags); });
   if (fd < 0) return ErrnoStatus(errno, "open " + path);
   const int result = fsync(fd);
   const int error = errno;

@@ -7,4 +7,4 @@ cairn_library(cairn_meta_txn
 cairn_library(cairn_meta_store
   SOURCES rocksdb_integrity.cc rocksdb_open.cc rocksdb_store.cc
   DEPS cairn_daemon cairn_meta_txn)
-target_link_libraries(cairn_meta_store PRIVATE cairn_rocksdb)
+target_link_libraries(cairn_meta_store PRIVATE cairn_rocksdb_env cairn_rocksdb)

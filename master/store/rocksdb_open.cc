@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "common/durable_files.h"
+#include "common/rocksdb_env.h"
 #include "common/rocksdb_log.h"
 #include "master/store/feature_level.h"
 #include "master/store/rocksdb_integrity.h"
@@ -276,7 +277,7 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
   CAIRN_ASSIGN_OR_RETURN(const DirectoryState state, InspectDirectory(options));
   CAIRN_RETURN_IF_ERROR(CheckWritable(options.directory));
   OpenDatabase database;
-  database.env = internal::NewEnvWithoutLinks(*rocksdb::Env::Default());
+  database.env = internal::NewEnvWithoutLinks(*RetryingRocksdbEnv());
   rocksdb::DBOptions db_options = DatabaseOptions(options);
   db_options.env = database.env.get();
   if (state == DirectoryState::kDatabase) {

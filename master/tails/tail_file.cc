@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/durable_files.h"
+#include "common/shortage.h"
 #include "master/replication/witness.h"
 
 namespace cairn::master {
@@ -32,7 +33,7 @@ Status TailFile::Failure(const char* action) const {
 
 Status TailFile::Open(int flags) {
   if (fd_ >= 0) close(fd_);
-  fd_ = open(path_.c_str(), flags | O_RDWR | O_CLOEXEC | O_NOFOLLOW, 0600);
+  fd_ = OutlastShortage([&] { return open(path_.c_str(), flags | O_RDWR | O_CLOEXEC | O_NOFOLLOW, 0600); });
   if (fd_ < 0) return Failure("open");
   (void)fcntl(fd_, F_SETFL, O_DIRECT);  // where the file system has it
   return Status::Ok();
@@ -42,7 +43,8 @@ Result<std::string> TailFile::ReadAll() {
   if (Id() == 0) return std::string();
   CAIRN_RETURN_IF_ERROR(Open(0));
   std::vector<AlignedTailBlock> blocks(Witness::kBlocks);
-  const ssize_t got = pread(fd_, blocks.data(), blocks.size() * kBlockBytes, 0);
+  const ssize_t got =
+      OutlastShortage([&] { return pread(fd_, blocks.data(), blocks.size() * kBlockBytes, 0); });
   if (got < 0) return Failure("read");
   return std::string(reinterpret_cast<const char*>(blocks.data()), static_cast<size_t>(got));
 }
@@ -60,7 +62,9 @@ Status TailFile::Write(uint64_t offset, std::string_view bytes) {
   std::vector<AlignedTailBlock> blocks(bytes.size() / kBlockBytes);
   std::memcpy(blocks.data(), bytes.data(), bytes.size());
   errno = ENOSPC;  // for a short write
-  return pwrite(fd_, blocks.data(), bytes.size(), static_cast<off_t>(offset)) == std::ssize(bytes)
+  return OutlastShortage([&] {
+           return pwrite(fd_, blocks.data(), bytes.size(), static_cast<off_t>(offset));
+         }) == std::ssize(bytes)
              ? Status::Ok()
              : Failure("write");
 }
@@ -69,7 +73,10 @@ Status TailFile::Sync() { return fdatasync(fd_) == 0 ? Status::Ok() : Failure("s
 
 uint64_t TailFile::Id() {
   struct statx facts{};
-  if (statx(AT_FDCWD, path_.c_str(), AT_SYMLINK_NOFOLLOW, STATX_INO | STATX_SIZE | STATX_BTIME, &facts) != 0)
+  if (OutlastShortage([&] {
+        return statx(AT_FDCWD, path_.c_str(), AT_SYMLINK_NOFOLLOW, STATX_INO | STATX_SIZE | STATX_BTIME,
+                     &facts);
+      }) != 0)
     return 0;
   constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;
   const uint64_t born =

@@ -9,6 +9,7 @@
 #include <rocksdb/perf_context.h>
 #include <signal.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -62,6 +63,27 @@ TEST(RocksdbStore, KeepsDataAndClusterOverReopening) {
   EXPECT_EQ((*store)->Latest()->Get(Family::kInodes, "a"), "1");
   EXPECT_GT((*store)->used_bytes(), 0u);
   EXPECT_GT((*store)->free_bytes(), 0u);
+}
+
+TEST(RocksdbStore, OutlastsALackOfDescriptors) {
+#ifdef __SANITIZE_ADDRESS__
+  GTEST_SKIP() << "the sanitizer's own checks need descriptors";
+#endif
+  TempDir dir;
+  auto store = OpenRocksdbStore(At(dir.Sub("m")));
+  ASSERT_TRUE(store.ok());
+  ASSERT_TRUE(PutOne(store->get(), "a", "1").ok());
+  rlimit usual{};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &usual), 0);
+  const rlimit none{0, usual.rlim_max};
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
+  std::thread relief([&] {
+    std::this_thread::sleep_for(std::chrono::milliseconds(200));
+    setrlimit(RLIMIT_NOFILE, &usual);
+  });
+  (*store)->Settle();
+  relief.join();
+  EXPECT_EQ(PutOne(store->get(), "b", "2").ToString(), "ok");
 }
 
 TEST(RocksdbStore, TombstonesOfEndedLeasesDoNotPileUp) {
