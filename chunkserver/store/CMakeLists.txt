@@ -6,4 +6,4 @@ cairn_library(cairn_chunk_store
     defragmenter.cc file_system.cc lost_segments.cc quarantine.cc segment_list.cc families.cc shared_blocks.cc
     checkpointer.cc disk_space.cc reclaim_pace.cc reclaim_planner.cc record_writer.cc space_admission.cc store_directory.cc
   DEPS cairn_common cairn_net cairn_replication cairn_daemon)
-target_link_libraries(cairn_chunk_store PRIVATE cairn_rocksdb OpenSSL::Crypto)
+target_link_libraries(cairn_chunk_store PRIVATE cairn_rocksdb_env cairn_rocksdb OpenSSL::Crypto)

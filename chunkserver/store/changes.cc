@@ -230,7 +230,7 @@ Status ReplicaChanges::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
 Status ReplicaChanges::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
   CAIRN_RETURN_IF_ERROR(lock.status());
-  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
+  if (!directory_.health().read_only()) CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
   CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
   if (!present.visible)
     return {StatusCode::kUnknownChunk, "chunk " + ToString(chunk) + " is not on this disk"};

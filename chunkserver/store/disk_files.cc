@@ -20,6 +20,7 @@
 #include "chunkserver/store/segment_list.h"
 #include "common/checksum.h"
 #include "common/replace_file.h"
+#include "common/shortage.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -54,13 +55,14 @@ Result<std::map<std::string, std::string>> ReadFields(const std::string& directo
   const std::string path = directory + "/" + name;
   std::ifstream file(path, std::ios::binary);
   if (!file) {
-    if (access(path.c_str(), F_OK) != 0 && errno == ENOENT)
+    if (errno == ENOENT)
       return Status(StatusCode::kNotFound, path + " does not exist");
     return ErrnoStatus(errno, "open " + path);
   }
   std::string text;
   for (std::array<char, 8192> part; file && text.size() < kMaxFieldsBytes;)
     text.append(part.data(), static_cast<size_t>(file.read(part.data(), std::ssize(part)).gcount()));
+  if (file.bad() && IsShortage(errno)) return ErrnoStatus(errno, "read " + path);
   const size_t crc_at = text.rfind("crc ");
   if (crc_at == std::string::npos || text.substr(crc_at) != "crc " + HexCrc(text.substr(0, crc_at)) + "\n") {
     return Status(StatusCode::kCorrupt, path + " is damaged (its checksum does not match)");
@@ -206,14 +208,16 @@ Status InspectDirectory(const std::string& directory, bool create_if_missing, bo
   bool identity = false;
   bool data = false;
   std::string foreign;
-  while (const dirent* entry = readdir(dir)) {
+  for (errno = 0; const dirent* entry = readdir(dir); errno = 0) {
     const std::string name = entry->d_name;
     if (name == "." || name == ".." || name == "lost+found") continue;
     if (name == kIdentity) identity = true;
     if (name == "index" || name == kState) data = true;
     if (!kOurs.contains(name)) foreign = name;
   }
+  const int error = errno;
   closedir(dir);
+  if (error != 0) return ErrnoStatus(error, "list data directory " + directory);  // it would pass for a new one
   if (!foreign.empty()) {
     return {StatusCode::kFailedPrecondition,
             "data directory " + directory + " contains '" + foreign +
@@ -238,11 +242,12 @@ DirectoryLock::~DirectoryLock() {
   if (fd_ >= 0) close(fd_);
 }
 
-Status DirectoryLock::Take(const std::string& directory) {
+Status DirectoryLock::Take(const std::string& directory, Use use) {
   const std::string path = directory + "/" + kLock;
-  fd_ = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0640);
+  fd_ = open(path.c_str(), (use == Use::kRead ? O_RDONLY : O_RDWR | O_CREAT) | O_CLOEXEC, 0640);
   if (fd_ < 0) return ErrnoStatus(errno, "open " + path);
   if (flock(fd_, LOCK_EX | LOCK_NB) != 0) {
+    if (IsShortage(errno)) return ErrnoStatus(errno, "lock " + path);
     std::array<char, 32> holder{};
     const ssize_t got = pread(fd_, holder.data(), holder.size() - 1, 0);
     const std::string pid =
@@ -250,6 +255,7 @@ Status DirectoryLock::Take(const std::string& directory) {
     return {StatusCode::kBusy, "data directory " + directory + " is in use by another process (pid " + pid +
                                    "): stop it, or use another directory"};
   }
+  if (use == Use::kRead) return Status::Ok();
   const int error = ftruncate(fd_, 0) != 0 ? errno : Rewrite();
   // The process id only improves a message: a full disk must open without it.
   return error == 0 || error == ENOSPC ? Status::Ok() : ErrnoStatus(error, "write " + path);

@@ -46,7 +46,8 @@ class DirectoryLock {
   DirectoryLock(const DirectoryLock&) = delete;
   DirectoryLock& operator=(const DirectoryLock&) = delete;
   // kBusy when another process has it.
-  Status Take(const std::string& directory);
+  enum class Use : uint8_t { kRead, kWrite };
+  Status Take(const std::string& directory, Use use = Use::kWrite);
   // Write the process id into the file again, and sync it. Both return 0 or an errno.
   int Rewrite() const;
   int Sync() const;

@@ -67,7 +67,9 @@ Status Evacuator::MoveShared(ChunkId family, std::vector<Extent> extents, Shared
   std::vector<Extent> readable;
   for (Extent& extent : extents) {
     std::vector<std::byte> bytes(extent.bytes);
-    const bool read = log_->Read(extent.at, bytes).ok();
+    const Status status = log_->Read(extent.at, bytes);
+    if (status.code() == StatusCode::kUnavailable) return status;
+    const bool read = status.ok();
     for (uint32_t skip = 0; skip < extent.bytes; skip += kBlockBytes) {
       SharedBlocks::Block& block = shared->by_offset().at(extent.at.offset + skip);
       block.damaged = !read || BlockChecksum(family, block.number, std::span(bytes).subspan(skip, block.bytes)) != block.checksum;
@@ -296,6 +298,7 @@ Status Evacuator::MoveLive(ChunkId chunk, const LiveBytes& live) {
       const Extent& part = parts[next++];
       const auto& [offset, whole] = *std::prev(live.by_offset.upper_bound(part.at.offset));
       if (const Status& read = whole.status; !read.ok()) {
+        if (read.code() == StatusCode::kUnavailable) return read;
         CAIRN_LOG(Error, "{}: chunk {} cannot be moved: {}", options_.directory, ToString(chunk),
                   read.message());
         if (report_damage_) report_damage_(chunk, part.block * kBlockBytes, part.bytes, read.message());

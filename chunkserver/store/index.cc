@@ -61,7 +61,8 @@ Index::Index(const IndexOptions& options, std::unique_ptr<IndexDb> db)
 Index::~Index() = default;
 
 Result<std::unique_ptr<Index>> Index::Open(const IndexOptions& options, bool create) {
-  CAIRN_ASSIGN_OR_RETURN(auto db, IndexDb::Open(options.directory, options.cache_bytes, create));
+  CAIRN_ASSIGN_OR_RETURN(auto db, IndexDb::Open(options.directory, options.cache_bytes, create,
+                                                options.read_only ? IndexDb::Access::kRead : IndexDb::Access::kWrite));
   std::unique_ptr<Index> index(new Index(options, std::move(db)));
   CAIRN_RETURN_IF_ERROR(index->Load());
   return index;

@@ -41,6 +41,7 @@ struct IndexBatch;
 struct IndexOptions {
   std::string directory;
   uint64_t cache_bytes = 32ull << 20;
+  bool read_only = false;  // changes stay in memory, and checkpoints fail
 };
 
 class Index {

@@ -4,6 +4,7 @@
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/listener.h>
 #include <rocksdb/table.h>
+#include <rocksdb/utilities/write_batch_with_index.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
 
@@ -12,6 +13,8 @@
 #include <condition_variable>
 #include <mutex>
 
+#include "chunkserver/store/disk_health.h"
+#include "common/rocksdb_env.h"
 #include "common/rocksdb_log.h"
 
 namespace cairn::chunkserver {
@@ -77,7 +80,7 @@ class FlushListener : public rocksdb::EventListener {
 };
 
 Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uint64_t cache_bytes,
-                                               bool create) {
+                                               bool create, Access access) {
   std::unique_ptr<IndexDb> index(new IndexDb);
   index->directory_ = directory;
   index->listener_ = std::make_shared<FlushListener>();
@@ -97,7 +100,8 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   table.pin_l0_filter_and_index_blocks_in_cache = true;
 
   rocksdb::Options options;
-  options.create_if_missing = create;
+  options.env = RetryingRocksdbEnv();
+  options.create_if_missing = create && access == Access::kWrite;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   options.compression = rocksdb::kNoCompression;  // mostly checksums
   options.listeners.push_back(index->listener_);
@@ -132,7 +136,9 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   options.manifest_preallocation_size = 64 << 10;
 
   rocksdb::DB* db = nullptr;
-  const rocksdb::Status status = rocksdb::DB::Open(options, directory, &db);
+  if (access == Access::kRead) index->refusal_ = ErrnoStatus(EROFS, "change the index in " + directory);
+  const rocksdb::Status status =
+      access == Access::kRead ? rocksdb::DB::OpenForReadOnly(options, directory, &db) : rocksdb::DB::Open(options, directory, &db);
   CAIRN_RETURN_IF_ERROR(FromRocks(status, "open the index in " + directory));
   index->db_.reset(db);
   return index;
@@ -183,8 +189,19 @@ Result<std::unique_ptr<rocksdb::Iterator>> IndexDb::Scan(const std::string& pref
     std::lock_guard lock(mu_);
     const auto first = gathered_.lower_bound(prefix);
     if (first != gathered_.end() && first->first.starts_with(prefix)) CAIRN_RETURN_IF_ERROR(WriteGathered());
+    if (!refusal_.ok()) return ScanWithGathered(prefix, options);
   }
   return std::unique_ptr<rocksdb::Iterator>(db_->NewIterator(options));
+}
+
+std::unique_ptr<rocksdb::Iterator> IndexDb::ScanWithGathered(const std::string& prefix, const rocksdb::ReadOptions& options) {
+  using Overlay = rocksdb::WriteBatchWithIndex;
+  auto overlay = std::make_unique<Overlay>(rocksdb::BytewiseComparator(), 0, /*overwrite_key=*/true);
+  for (auto it = gathered_.lower_bound(prefix); it != gathered_.end() && it->first.starts_with(prefix); ++it)
+    it->second ? overlay->Put(it->first, *it->second) : overlay->Delete(it->first);
+  std::unique_ptr<rocksdb::Iterator> both(overlay->NewIteratorWithBase(db_->NewIterator(options)));
+  both->RegisterCleanup([](void* owned, void*) { delete static_cast<Overlay*>(owned); }, overlay.release(), nullptr);
+  return both;
 }
 
 std::string_view IndexDb::Gather(std::string_view text) {
@@ -205,12 +222,17 @@ Status IndexDb::Write(const IndexBatch& batch) {
 }
 
 Status IndexDb::WriteGathered() {
-  if (gathered_.empty()) return Status::Ok();
+  if (gathered_.empty() || !refusal_.ok()) return Status::Ok();
   rocksdb::WriteBatch batch;
   for (const auto& [key, value] : gathered_) value ? batch.Put(key, *value) : batch.Delete(key);
   rocksdb::WriteOptions options;
   options.disableWAL = true;
-  if (const rocksdb::Status written = db_->Write(options, &batch); !written.ok()) return FromRocks(written, "change the index in " + directory_);
+  if (const rocksdb::Status written = db_->Write(options, &batch); !written.ok()) {
+    const Status error = FromRocks(written, "change the index in " + directory_);
+    if (!SparesReads(error)) return error;
+    refusal_ = error;
+    return Status::Ok();
+  }
   gathered_.clear();
   arena_.release();
   gathered_bytes_ = 0;
@@ -221,6 +243,7 @@ Status IndexDb::StartFlush() {
   {
     std::lock_guard lock(mu_);
     CAIRN_RETURN_IF_ERROR(WriteGathered());
+    CAIRN_RETURN_IF_ERROR(refusal_);
   }
   flushes_before_ = listener_->completed();
   rocksdb::FlushOptions options;

@@ -40,8 +40,10 @@ struct IndexBatch {
 
 class IndexDb {
  public:
+  // With kRead, and once the disk turns read-only, changes stay gathered: they are seen as ever, and only StartFlush fails.
+  enum class Access : uint8_t { kRead, kWrite };
   static Result<std::unique_ptr<IndexDb>> Open(const std::string& directory, uint64_t cache_bytes,
-                                               bool create);
+                                               bool create, Access access = Access::kWrite);
   ~IndexDb();
 
   Result<std::optional<std::string>> Get(const std::string& key);
@@ -62,6 +64,7 @@ class IndexDb {
   IndexDb();
   // With mu_ held.
   Status WriteGathered();
+  std::unique_ptr<rocksdb::Iterator> ScanWithGathered(const std::string& prefix, const rocksdb::ReadOptions& options);
   std::string_view Gather(std::string_view text);
 
   std::string directory_;
@@ -76,6 +79,7 @@ class IndexDb {
   std::pmr::monotonic_buffer_resource arena_{room_.data(), room_.size()};
   std::pmr::map<std::string_view, std::optional<std::string_view>> gathered_{&arena_};  // without a value: deleted
   size_t gathered_bytes_ = 0;  // also of values that were replaced
+  Status refusal_;             // why RocksDB takes no more
 };
 
 }  // namespace cairn::chunkserver

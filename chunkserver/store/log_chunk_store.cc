@@ -27,6 +27,8 @@ Status OpenIndex(StoreFiles* files, bool rebuild) {
   IndexOptions options;
   options.directory = store.directory + "/index";
   options.cache_bytes = store.index_cache_bytes;
+  options.read_only = files->directory.health().read_only();
+  if (rebuild && options.read_only) return {StatusCode::kIoError, "its index has to be built again"};
   if (rebuild) CAIRN_RETURN_IF_ERROR(Index::Destroy(options.directory));
   const bool new_disk = files->log->Segments().empty();
   auto opened = Index::Open(options, rebuild || new_disk);
@@ -41,7 +43,7 @@ Status OpenIndex(StoreFiles* files, bool rebuild) {
 
 Status EnsureChunkList(StoreFiles* files) {
   Index& index = *files->index;
-  if (index.has_chunk_list()) return Status::Ok();
+  if (index.has_chunk_list() || files->directory.health().read_only()) return Status::Ok();
   const StoreOptions& options = files->directory.options();
   const uint64_t chunks = index.chunks() + index.quarantined_chunks();
   CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, files->space.CurrentSpace());
@@ -65,12 +67,11 @@ Result<ReplayFindings> RecoverIndex(StoreFiles* files, LastStop stop, bool rebui
   return RecoverIndex(files, stop, /*rebuild=*/true);
 }
 
-}  // namespace
-
-Result<std::unique_ptr<ChunkStore>> ChunkStore::Open(const StoreOptions& options) {
+// `refusal`: why the disk can only be read, or ok.
+Result<std::unique_ptr<ChunkStore>> OpenStore(const StoreOptions& options, const Status& refusal) {
   using Contents = StoreDirectory::Contents;
   auto files = std::make_unique<StoreFiles>(options);
-  CAIRN_RETURN_IF_ERROR(files->directory.Open());
+  CAIRN_RETURN_IF_ERROR(refusal.ok() ? files->directory.Open() : files->directory.OpenReadOnly(refusal));
   CAIRN_RETURN_IF_ERROR(files->space.Measure());
   CAIRN_RETURN_IF_ERROR(OpenLog(files.get()));
   const Contents contents = files->log->Segments().empty() ? Contents::kNoSegments : Contents::kSegments;
@@ -80,6 +81,20 @@ Result<std::unique_ptr<ChunkStore>> ChunkStore::Open(const StoreOptions& options
   auto store = std::make_unique<LogChunkStore>(std::move(files));
   CAIRN_RETURN_IF_ERROR(store->Start(stop, findings, state));
   return std::unique_ptr<ChunkStore>(std::move(store));
+}
+
+}  // namespace
+
+// Only a write tells: after an error ext4 refuses them while its mount flags still say "rw".
+Result<std::unique_ptr<ChunkStore>> ChunkStore::Open(const StoreOptions& options) {
+  auto store = OpenStore(options, Status::Ok());
+  if (store.ok()) return store;
+  const Status refusal = store.status();
+  if (!NamesErrno(refusal.message(), EROFS)) return UnavailableIfShortage(refusal);
+  store = OpenStore(options, refusal);
+  if (store.ok()) return store;
+  if (store.code() == StatusCode::kNotFound) return refusal;  // no store is there
+  return UnavailableIfShortage(store.status().WithContext(options.directory + " is read-only"));
 }
 
 LogChunkStore::~LogChunkStore() {
@@ -106,6 +121,7 @@ Status LogChunkStore::Start(LastStop stop, const ReplayFindings& findings, const
     CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
     CAIRN_RETURN_IF_ERROR(writer_.MarkDamagedLocked(chunk, present, damage));
   }
+  if (read_only()) return Status::Ok();
   if (stop == LastStop::kPowerLoss) CAIRN_RETURN_IF_ERROR(directory_.UpdateState([&](DiskState* saved) { saved->boot = env_->BootId(); }));
   // Also lest the next start finds the same hole, and takes what was repaired since for incomplete.
   if (before_replay.rebuild_index || amnesic() != before_replay.amnesic || findings.lost_records || findings.saved) {

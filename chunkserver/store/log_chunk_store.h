@@ -49,6 +49,7 @@ class LogChunkStore final : public ChunkStore {
   Status SetAmnesic() override { return directory_.SetAmnesic(); }
   Status SetEpochFloor(Epoch floor) override;
   bool failed() const override { return directory_.health().failed(); }
+  bool read_only() const override { return directory_.health().read_only(); }
   Status failure() const override { return directory_.health().failure(); }
   StoreUsage Usage() const override;
   void Probe() override;

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "common/log.h"
+#include "common/shortage.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -42,7 +43,8 @@ Status LostSegments::CheckSegment(uint32_t number) {
   const auto known = truncated_to_.find(number);
   const uint64_t expected = known != truncated_to_.end() ? known->second : std::max(use.end, use.payload);
   if (!missing && size >= expected) return Status::Ok();
-  if (missing && access(directory.c_str(), F_OK) != 0) {
+  if (missing && OutlastShortage([&] { return access(directory.c_str(), F_OK); }) != 0) {
+    directory_.health().EndReads();
     return directory_.health().Fail(
         {StatusCode::kIoError, directory + " is gone: was it removed, or its disk unmounted?"});
   }
@@ -50,7 +52,11 @@ Status LostSegments::CheckSegment(uint32_t number) {
             missing ? std::string("is missing") : fmt::format("has only {} of {} bytes", size, expected));
   const WriteGuard lock(writer_);
   if (number == log_->end().segment) {
-    if (const Status rolled = log_->Roll(); !rolled.ok()) return directory_.health().Fail(rolled);
+    // The lock is kept meanwhile: no further record may go into that file.
+    Status rolled = log_->Roll();
+    for (int attempt = 0; rolled.code() == StatusCode::kUnavailable && PauseForShortage(attempt); ++attempt)
+      rolled = log_->Roll();
+    if (!rolled.ok()) return directory_.health().Fail(rolled);
   }
   if (missing) {
     log_->Forget(number);  // through an open descriptor a sync would find the bytes intact, and copy nothing

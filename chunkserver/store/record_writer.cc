@@ -73,7 +73,9 @@ Status RecordWriter::MarkDamagedLocked(ChunkId chunk, const PresentReplica& pres
   if (!present.visible || present.entry->damage >= damage) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(Record record, NewRecord(RecordType::kState, chunk, present));
   record.damage = damage;
-  return Commit(&record, {});
+  if (!directory_.health().read_only()) return Commit(&record, {});
+  // In memory only: the index of a failed disk gets no checkpoint.
+  return index_->Apply(record, {log_->end(), log_->end(), log_->synced(), {}});
 }
 
 Status RecordWriter::CountRecord(Record* record) {

@@ -47,18 +47,19 @@ Result<LogPosition> LogReplayer::LastRecord(uint32_t number, uint32_t offset) co
 }
 
 // Where the segment ended when the next one was begun; {0, 0} when that is not known.
-static LogPosition EndNamedBySuccessor(const SegmentLog& log, uint32_t number) {
+static Result<LogPosition> EndNamedBySuccessor(const SegmentLog& log, uint32_t number) {
   const auto file = log.File(number + 1);
-  if (!file.ok()) return {};
+  if (file.code() == StatusCode::kUnavailable) return file.status();
+  if (!file.ok()) return LogPosition{};
   const auto size = (*file)->Size();
-  if (!size.ok()) return {};
+  if (!size.ok()) return LogPosition{};
   const auto header = SegmentScanner(*file, 0, *size).Next();
   return header && header->record.synced.segment == number ? header->record.synced : LogPosition{};
 }
 
 Result<bool> CutsOffPredecessor(const SegmentLog& log, uint32_t number) {
   if (!log.Exists(number - 1)) return false;
-  const LogPosition end = EndNamedBySuccessor(log, number - 1);
+  CAIRN_ASSIGN_OR_RETURN(const LogPosition end, EndNamedBySuccessor(log, number - 1));
   if (end.segment == 0) return false;
   const auto file = log.File(end.segment);
   if (file.code() == StatusCode::kCorrupt) return false;  // missing
@@ -92,8 +93,9 @@ Result<ReplayFindings> LogReplayer::Replay(LastStop stop) {
     CAIRN_LOG(Error, "{}: segment {} is missing, and may have held changes that the index does not know", options_.directory, number);
     NoteLostRecords(number);
   }
-  if (findings_.lost_records) CAIRN_RETURN_IF_ERROR(directory_.SetAmnesic());  // before the end is cut off: another start would find nothing
-  if (end.segment != 0 && end.offset == 0) {
+  const bool writable = !directory_.health().read_only();
+  if (writable && findings_.lost_records) CAIRN_RETURN_IF_ERROR(directory_.SetAmnesic());  // before the end is cut off: another start would find nothing
+  if (writable && end.segment != 0 && end.offset == 0) {
     // Not even the header of the last segment reached the disk: nothing can be in it. The next segment that is begun, in
     // StartAppending, makes that durable with its own name.
     CAIRN_RETURN_IF_ERROR(log_->Remove(end.segment));
@@ -169,7 +171,10 @@ Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, Log
     CAIRN_ASSIGN_OR_RETURN(half_written, LastRecord(number, begin));
   }
   // Zeros may stand behind the last record, but also where records were lost.
-  const LogPosition known_end = last ? (mark == kEverything ? from : mark) : EndNamedBySuccessor(*log_, number);
+  LogPosition known_end = mark == kEverything ? from : mark;
+  if (!last) {
+    CAIRN_ASSIGN_OR_RETURN(known_end, EndNamedBySuccessor(*log_, number));
+  }
   SegmentScanner scanner(file, begin, size);
   *end = {number, begin};
   for (;;) {
@@ -243,7 +248,7 @@ Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, Log
     }
     CAIRN_RETURN_IF_ERROR(index_->Apply(record, {item->begin, item->end, kEverything, {}}));
     *end = item->end;
-    if (!last && index_->memory_bytes() > kReplayMemoryBytes) {
+    if (!last && index_->memory_bytes() > kReplayMemoryBytes && !directory_.health().read_only()) {
       CAIRN_RETURN_IF_ERROR(SaveFindings());
       CAIRN_RETURN_IF_ERROR(index_->Freeze(item->end));
       CAIRN_RETURN_IF_ERROR(index_->FinishCheckpoint());

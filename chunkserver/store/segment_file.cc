@@ -1,4 +1,6 @@
+#include "chunkserver/store/disk_health.h"
 #include "chunkserver/store/segment_file.h"
+#include "common/shortage.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -40,13 +42,14 @@ Result<std::shared_ptr<SegmentFile>> SegmentFile::Open(const std::string& direct
                                                        bool create, StoreEnv* env) {
   std::string path = directory + "/" + SegmentFileName(number);
   const int flags = O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0);
-  const int fd = open(path.c_str(), flags, 0640);
+  int fd = open(path.c_str(), flags, 0640);
+  if (fd < 0 && errno == EROFS && !create) fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) {
     if (errno == ENOENT && !create) {
       return Status(StatusCode::kCorrupt,
                     "segment file " + path + " is missing: its chunks must be synced from other replicas");
     }
-    return ErrnoStatus(errno, "open segment file " + path);
+    return UnavailableIfShortage(ErrnoStatus(errno, "open segment file " + path));
   }
   return std::shared_ptr<SegmentFile>(new SegmentFile(fd, number, std::move(path), env));
 }
@@ -64,14 +67,14 @@ int SegmentFile::direct_fd() const {
 
 Result<uint64_t> SegmentFile::Size() const {
   struct stat stat {};
-  if (fstat(fd_, &stat) != 0) return ErrnoStatus(errno, "stat " + path_);
+  if (OutlastShortage([&] { return fstat(fd_, &stat); }) != 0) return ErrnoStatus(errno, "stat " + path_);
   return static_cast<uint64_t>(stat.st_size);
 }
 
 Status SegmentFile::Read(uint32_t offset, std::span<std::byte> out, size_t* done) const {
   *done = 0;
   while (*done < out.size()) {
-    const ssize_t got = env_->Pread(fd_, out.data() + *done, out.size() - *done, static_cast<int64_t>(offset + *done));
+    const ssize_t got = OutlastShortage([&] { return env_->Pread(fd_, out.data() + *done, out.size() - *done, static_cast<int64_t>(offset + *done)); });
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) {
       return {StatusCode::kCorrupt, "cannot read " + std::to_string(out.size()) + " bytes at offset " +

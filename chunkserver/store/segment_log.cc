@@ -10,6 +10,7 @@
 
 #include "chunkserver/store/write_lock.h"
 #include "common/check.h"
+#include "common/shortage.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -42,10 +43,12 @@ Result<std::unique_ptr<SegmentLog>> SegmentLog::Open(const SegmentLogOptions& op
   std::unique_ptr<SegmentLog> log(new SegmentLog(bounded));
   DIR* dir = opendir(options.directory.c_str());
   if (dir == nullptr) return ErrnoStatus(errno, "open directory " + options.directory);
-  while (const dirent* entry = readdir(dir)) {
+  for (errno = 0; const dirent* entry = readdir(dir); errno = 0) {
     if (const auto number = ParseSegmentFileName(entry->d_name)) log->numbers_[*number] = true;
   }
+  const int error = errno;
   closedir(dir);
+  if (error != 0) return ErrnoStatus(error, "list directory " + options.directory);  // the rest would pass for lost
   return log;
 }
 
@@ -106,12 +109,20 @@ void SegmentLog::AwaitWriteback(const SegmentFile& file, uint64_t begin, uint64_
 }
 
 Status SegmentLog::SyncDirectory(SyncPoint point) {
-  if (options_.env->SyncDirectory(options_.directory, point) != 0)
-    return options_.health->Fail(ErrnoStatus(errno, "fsync of directory " + options_.directory));
-  return Status::Ok();
+  const auto sync = [&] { return options_.env->SyncDirectory(options_.directory, point); };
+  // A new segment is taken back, which frees its descriptors too. A removal cannot be.
+  const bool reversible = point == SyncPoint::kSegmentName;
+  if ((reversible ? sync() : OutlastShortage(sync)) == 0) return Status::Ok();
+  const int error = errno;
+  const Status failure = ErrnoStatus(error, "fsync of directory " + options_.directory);
+  return reversible && IsShortage(error) ? failure : options_.health->Fail(failure);
 }
 
 Status SegmentLog::StartAppending(LogPosition end, uint32_t after) {
+  if (options_.health->read_only()) {
+    end_ = synced_ = end.Pack();
+    return Status::Ok();
+  }
   if (end.segment != 0 && end.offset > 0) {
     CAIRN_ASSIGN_OR_RETURN(auto file, File(end.segment));
     CAIRN_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
@@ -149,7 +160,7 @@ Status SegmentLog::StartSegment(uint32_t number) {
   if (written.ok()) written = writer_.Append(0, size, EncodeHead(record, {number, 0}), {});
   if (written.ok()) written = SyncDirectory(SyncPoint::kSegmentName);
   if (!written.ok()) {
-    unlink(file->path().c_str());
+    OutlastShortage([&] { return unlink(file->path().c_str()); });
     // What was written before stays the end of the log.
     if (active_) CAIRN_RETURN_IF_ERROR(writer_.Start(active_, end().offset));
     return Failed(written);
@@ -167,6 +178,7 @@ Status SegmentLog::StartSegment(uint32_t number) {
 }
 
 Status SegmentLog::Failed(const Status& error) {
+  if (NamesShortage(error.message())) return UnavailableIfShortage(error);
   return error.code() == StatusCode::kNoSpace ? error : options_.health->Fail(error);
 }
 

@@ -11,6 +11,7 @@
 
 #include "common/check.h"
 #include "common/log.h"
+#include "common/shortage.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -66,7 +67,7 @@ int SegmentWriter::WriteAll(int fd, uint64_t offset) {
   size_t first = 0;
   while (first < parts_.size()) {
     const int count = static_cast<int>(std::min<size_t>(parts_.size() - first, IOV_MAX));
-    const ssize_t wrote = env_->Pwritev(fd, parts_.data() + first, count, static_cast<int64_t>(offset));
+    const ssize_t wrote = OutlastShortage([&] { return env_->Pwritev(fd, parts_.data() + first, count, static_cast<int64_t>(offset)); });
     if (wrote < 0 && errno == EINTR) continue;
     if (wrote <= 0) return wrote == 0 ? EIO : errno;
     wrote_part_ = true;
@@ -170,7 +171,8 @@ Status SegmentWriter::AppendDirect(uint32_t begin, const RecordSize& size, std::
     std::memset(to, 0, padded_payload - size.payload_bytes);
   }
   const std::vector<iovec> again = parts_;
-  int error = WriteAll(direct_fd_, begin);
+  // The record may have been laid out for the segment before, and this one have found no second descriptor.
+  int error = WriteAll(direct() ? direct_fd_ : file_->fd(), begin);
   if (error == EINVAL) {
     CAIRN_LOG(Warning, "{}: this file system does not take direct writes; going on without", file_->path());
     direct_fd_ = -1;
@@ -185,7 +187,7 @@ Status SegmentWriter::AppendDirect(uint32_t begin, const RecordSize& size, std::
 }
 
 Status SegmentWriter::Cut() {
-  if (ftruncate(file_->fd(), end_) != 0) {
+  if (OutlastShortage([&] { return ftruncate(file_->fd(), end_); }) != 0) {
     return ErrnoStatus(errno, "cut off what stands behind the last record of " + file_->path());
   }
   file_bytes_ = end_;

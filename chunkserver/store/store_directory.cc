@@ -23,6 +23,19 @@ Status StoreDirectory::Open() {
     identity_.format_version = kStoreFormatVersion;
     return WriteIdentity(directory, identity_, env_);
   }
+  return LoadIdentity();
+}
+
+Status StoreDirectory::OpenReadOnly(const Status& refusal) {
+  CAIRN_RETURN_IF_ERROR(LoadIdentity());
+  CAIRN_RETURN_IF_ERROR(lock_.Take(options_.directory, DirectoryLock::Use::kRead));
+  opened_read_only_ = true;
+  (void)health_.Fail(refusal);
+  return Status::Ok();
+}
+
+Status StoreDirectory::LoadIdentity() {
+  const std::string& directory = options_.directory;
   CAIRN_ASSIGN_OR_RETURN(identity_, ReadIdentity(directory));
   if (options_.cluster && identity_.cluster && identity_.cluster != options_.cluster) {
     return {StatusCode::kWrongCluster, "data directory " + directory + " belongs to cluster " +
@@ -54,6 +67,13 @@ Result<LastStop> StoreDirectory::BeginRun(Contents contents) {
   }
 
   if (contents == Contents::kNoSegments) stop = LastStop::kClean;
+
+  if (opened_read_only_) {
+    const MutexLock lock(mu_);
+    disk_state_ = left;
+    // The file system may have dropped what was not synced, without a boot.
+    return stop == LastStop::kClean ? stop : LastStop::kPowerLoss;
+  }
 
   DiskState state;
   // A start that ends before the log was replayed is followed by one that has to know of the loss of power,
@@ -163,6 +183,8 @@ Status StoreDirectory::CheckTrusted() const {
 
 void StoreDirectory::OnDiskFailure(const Status& error) {
   CAIRN_LOG(Error, "{}: the disk failed: {}", options_.directory, error.message());
+  amnesic_ = true;
+  if (opened_read_only_) return;
   // The page cache may hold less than was acknowledged; the next start must know, if the disk still takes the
   // note.
   const Status saved = UpdateState([&](DiskState* state) {
@@ -172,11 +194,13 @@ void StoreDirectory::OnDiskFailure(const Status& error) {
   });
   if (!saved.ok()) {
     CAIRN_LOG(Error, "{}: the failure could not be recorded: {}", options_.directory, saved.ToString());
+    if (NamesErrno(saved.message(), EROFS)) (void)health_.Fail(saved);
   }
 }
 
 Status StoreDirectory::IndexError(const Status& error) {
   if (error.code() == StatusCode::kCorrupt) {
+    health_.EndReads();
     {
       const MutexLock lock(mu_);
       disk_state_.rebuild_index = true;  // OnDiskFailure saves it

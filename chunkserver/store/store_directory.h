@@ -24,6 +24,8 @@ class StoreDirectory {
 
   // Locks the directory, and checks its identity or gives it one.
   Status Open();
+  // Instead of Open, after that met `refusal` from a read-only file system. Nothing is written from here on.
+  Status OpenReadOnly(const Status& refusal);
   // Records that the store is in use. Returns how the previous run ended.
   enum class Contents : uint8_t { kNoSegments, kSegments };
   Result<LastStop> BeginRun(Contents contents);
@@ -56,6 +58,7 @@ class StoreDirectory {
   Status IndexError(const Status& error);
 
  private:
+  Status LoadIdentity();
   void OnDiskFailure(const Status& error);
 
   const StoreOptions options_;
@@ -63,6 +66,7 @@ class StoreDirectory {
   DiskHealth health_;
   DirectoryLock lock_;
   SpareSpace spare_;
+  bool opened_read_only_ = false;
   bool fresh_ = false;                                       // Open found no store here
   DiskIdentity identity_;                                    // after Open, changed only by SetIdentity
   bool format_raised_ CAIRN_GUARDED_BY(write_lock) = false;  // since Open

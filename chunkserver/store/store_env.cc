@@ -1,4 +1,5 @@
 #include "chunkserver/store/store_env.h"
+#include "common/shortage.h"
 
 #include <fcntl.h>
 #include <sys/statvfs.h>
@@ -16,11 +17,15 @@ StoreEnv* StoreEnv::System() {
 }
 
 Uuid SystemStoreEnv::BootId() const {
-  std::ifstream file("/proc/sys/kernel/random/boot_id");
   std::string text;
+  OutlastShortage([&] {
+    errno = 0;
+    std::ifstream file("/proc/sys/kernel/random/boot_id");
+    return std::getline(file, text) ? 0 : -1;
+  });
   Uuid boot;
   // An unreadable boot id stays zero; Open then trusts nothing but a clean close.
-  if (!std::getline(file, text) || !Uuid::Parse(text, &boot)) return {};
+  if (!Uuid::Parse(text, &boot)) return {};
   return boot;
 }
 
@@ -36,7 +41,7 @@ uint64_t SystemStoreEnv::SteadySeconds() const {
 
 Result<FileSystemSpace> SystemStoreEnv::Space(const std::string& directory) const {
   struct statvfs stat {};
-  if (statvfs(directory.c_str(), &stat) != 0) return ErrnoStatus(errno, "statvfs " + directory);
+  if (OutlastShortage([&] { return statvfs(directory.c_str(), &stat); }) != 0) return ErrnoStatus(errno, "statvfs " + directory);
   FileSystemSpace space;
   space.total_bytes = static_cast<uint64_t>(stat.f_blocks) * stat.f_frsize;
   space.free_bytes = static_cast<uint64_t>(stat.f_bavail) * stat.f_frsize;

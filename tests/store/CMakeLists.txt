@@ -18,6 +18,11 @@ cairn_test(store_accident_test
   SOURCES full_disk_test.cc lost_segments_test.cc mount_guard_test.cc quarantine_test.cc
   DEPS cairn_store_testing
   TIMEOUT 400)
+# Filters its own system calls: a program of its own.
+cairn_test(store_syscall_test
+  SOURCES syscall_faults.cc syscall_sweep_test.cc
+  DEPS cairn_store_testing
+  TIMEOUT 900)
 # Replaces operator new: a program of its own.
 cairn_test(store_write_lock_test
   SOURCES write_lock_test.cc
