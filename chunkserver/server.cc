@@ -61,7 +61,8 @@ class ChunkServer::Impl {
     disks_->SetSyncInterval(options_.sync_interval_ms);
     const DiskIdentity on_disk = disks_->identity();
     if (on_disk.cluster) disks_->AwaitMaster();  // before anybody can ask; a server that never joined promised nothing
-    disks_->CloseEpochsBelow(ClosedEpochsKeeper(disks_->WorkingDirectories()).Get());
+    if (on_disk.cluster && options_.control.rules.Hold(ServerRule::kStartAwaitsMaster)) disks_->HoldWriters();
+    disks_->CloseEpochsBelow(ClosedEpochsKeeper(disks_->ReadableDirectories()).Get());
     IdentityValues values{on_disk.cluster, on_disk.server, on_disk.server_uuid, BootUuid(),
                           Uuid::Random().low};
     if (!values.server_uuid) values.server_uuid = Uuid::Random();
@@ -270,7 +271,7 @@ class ChunkServer::Impl {
 
  private:
   Status OpenKeyring(Uuid cluster) {
-    const KnownSecurity known = SecurityKeeper(disks_->WorkingDirectories()).Get();
+    const KnownSecurity known = SecurityKeeper(disks_->ReadableDirectories()).Get();
     CAIRN_ASSIGN_OR_RETURN(keyring_, identity::Keyring::Open({.purpose = identity::Purpose::kChunkserver,
                                                               .directory = options_.identity,
                                                               .masters = options_.control.masters,

@@ -23,6 +23,8 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.usage.chunks); });
   gauge("cairn_chunkserver_disk_failed", "1: the disk failed, the log says why",
         [](const DiskStatus& disk) { return disk.failure.ok() ? 0.0 : 1.0; });
+  gauge("cairn_chunkserver_disk_read_only", "1: the disk failed for writes, and still serves reads",
+        [](const DiskStatus& disk) { return disk.read_only ? 1.0 : 0.0; });
   gauge("cairn_chunkserver_disk_hung_seconds", "How long a hung disk has not completed a write; 0: it is not hung",
         [](const DiskStatus& disk) { return static_cast<double>(disk.hung_ms) / 1000; });
   gauge("cairn_chunkserver_disk_sync_lag_seconds", "How long writes stay unsynced on a disk that misses --sync-interval-ms; 0: it keeps it",

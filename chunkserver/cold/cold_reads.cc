@@ -22,9 +22,11 @@ std::optional<replication::ReplicaInfo> FindFragment(const DiskSet& disks, Chunk
   for (size_t position = 0; position < kMaxFragments && !IsFragment(chunk); ++position) {
     const ChunkId fragment = FragmentId(chunk, position);
     replication::ReplicaInfo info;
-    if (disks.CheckResponsive(fragment).ok() && disks.Query(fragment, &info).ok() &&
-        IsVerified(info.accepted) && (!newest || info.accepted > newest->accepted))
-      newest = info;
+    if (!disks.CheckResponsive(fragment).ok()) continue;
+    const Status known = disks.Query(fragment, &info);
+    if (known.code() == StatusCode::kUnknownChunk) continue;
+    if (!IsVerified(info.accepted)) info = disks.ReadOnlyReplica(fragment).value_or(info);
+    if (IsVerified(info.accepted) && (!newest || info.accepted > newest->accepted)) newest = info;
   }
   return newest;
 }

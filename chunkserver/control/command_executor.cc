@@ -111,11 +111,16 @@ Status SyncAllDisks(DiskSet& disks, Epoch since) {
     synced->set_value(failed == results.end() ? Status::Ok() : *failed);
   });
   CAIRN_RETURN_IF_ERROR(outcome.get());
+  Status status;
   for (const StorePtr& store : disks.stores()) {
-    if (store->amnesic() || (since && store->epoch_floor() > since))
+    // A failed disk stays amnesic, which would end every snapshot. So the master counts on the other servers, as if this one were down.
+    if (store->failed()) {
+      status = {StatusCode::kIoError, "a disk has failed"};
+    } else if (store->amnesic() || (since && store->epoch_floor() > since)) {
       return {StatusCode::kFailedPrecondition, "a disk may have lost unsynced writes"};
+    }
   }
-  return Status::Ok();
+  return status;
 }
 
 // The places of a command's syncs, in the groups that run together: small ones of one urgency, every other one alone.
@@ -360,6 +365,10 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
     return result;  // without a state: looking it up might block
   }
   if (!gone && !status.ok() && chunk) (void)disks_->Query(chunk, &info);
+  if (const auto kept = command.has_query() || command.has_fence() ? disks_->ReadOnlyReplica(chunk) : std::nullopt) {
+    ToProto(Status(StatusCode::kIoError, "its disk is read-only"), result.mutable_status());
+    info = *kept;
+  }
   info.chunk = chunk;
   ToProto(info, result.mutable_info());
   return result;

@@ -31,6 +31,7 @@ void ToProto(const replication::ReplicaInfo& info, proto::ReplicaInfoProto* to) 
   if (info.floor) to->set_epoch_floor(info.floor->value());
   to->set_corrupt(info.corrupt);
   to->set_missed(info.missed);
+  to->set_read_only(info.read_only);
   if (info.lineage.inode) StoreLineage(info.lineage, to->mutable_lineage());
 }
 
@@ -53,6 +54,7 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   to->set_chunks(disk.usage.chunks);
   to->set_amnesic(disk.amnesic);
   to->set_failed(!disk.failure.ok());
+  to->set_read_only(disk.read_only);
   if (!disk.failure.ok()) to->set_problem(EscapeInvalidUtf8(disk.failure.message()));
   to->set_draining(disk.draining);
   to->set_drain_note(EscapeInvalidUtf8(disk.drain_note));

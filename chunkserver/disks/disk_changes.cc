@@ -32,6 +32,7 @@ Status DiskSet::TrackLocations() {
 Status DiskSet::AddDisk(Disk disk) {
   ChunkStore& added = *disk.store;
   const DiskIdentity own = identity();
+  if (added.failed()) return added.failure();
   if (count() == kMaxDisks)
     return {StatusCode::kResourceExhausted, "too many disks have come and gone: restart the server"};
   if (added.identity().cluster && added.identity().server_uuid != own.server_uuid)

@@ -31,7 +31,9 @@ DiskMonitor::~DiskMonitor() {
 
 void DiskMonitor::RunProbes() {
   uint64_t number = 0;
-  while (sleeper_.Sleep(options_.hung_after_ms * kNanosPerMilli / 4) && !store_.failed()) {
+  int after_failure = 15;  // a file system turns read-only some seconds after its first error
+  while (sleeper_.Sleep(options_.hung_after_ms * kNanosPerMilli / 4) && !store_.read_only()) {
+    if (store_.failed() && after_failure-- == 0) return;
     probe_ = ++number;
     const int64_t began_ns = SystemClock::Get()->NowNanos();
     store_.Probe();

@@ -113,6 +113,7 @@ Status DiskSet::DistrustAbsence() {
   // may have forgotten whole replicas: another disk would say of them that it never had any.
   for (size_t disk = 0; disk < count(); ++disk) {
     const StorePtr store = StoreAt(disk);
+    if (store != nullptr && store->read_only()) return Distrust(path(disk) + " is read-only");
     if (store == nullptr || store->failed()) return Distrust(path(disk) + " cannot be read");
     if (!store->identity().cluster) return Distrust(path(disk) + " is new");
     if (store->amnesic()) return Distrust(path(disk) + " may have forgotten changes");
@@ -128,7 +129,7 @@ Status DiskSet::SettleDuplicate(ChunkId chunk, uint32_t disk) {
   auto serving = static_cast<uint32_t>(disk_of.Find(chunk));
   ReplicaInfo kept;
   ReplicaInfo other;
-  if (!StoreAt(disk)->Query(chunk, &other).ok()) return Status::Ok();
+  if (StoreAt(disk)->read_only() || !StoreAt(disk)->Query(chunk, &other).ok()) return Status::Ok();
   if (StoreAt(serving)->failed() || !StoreAt(serving)->Query(chunk, &kept).ok()) {
     disk_of.Set(chunk, disk);  // that disk listed it before it failed
     return Status::Ok();

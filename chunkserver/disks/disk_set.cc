@@ -14,6 +14,11 @@ namespace cairn::chunkserver {
 
 using replication::ReplicaInfo;
 
+// A sync may have given the chunk another disk already, and be reading the old copy to fill it.
+static bool MayBeOnReadOnlyDisk(StatusCode code) {
+  return code == StatusCode::kIoError || code == StatusCode::kStaleReplica || code == StatusCode::kUnknownChunk;
+}
+
 DiskSet::DiskSet(std::vector<Disk> disks) : tracks_locations_(disks.size() > 1) {
   for (Disk& disk : disks) Append(std::move(disk));
 }
@@ -234,10 +239,46 @@ Status DiskSet::Query(ChunkId chunk, ReplicaInfo* info) const {
   return store->Query(chunk, info);
 }
 
+std::optional<ReplicaInfo> DiskSet::ReadOnlyReplica(ChunkId chunk) const {
+  std::optional<ReplicaInfo> best;
+  const int own = Locate(chunk);
+  if (own < 0) return best;
+  for (const StorePtr& store : ReadOnlyStores()) {
+    ReplicaInfo info{.chunk = chunk};
+    const Status known = store->Query(chunk, &info);
+    const bool absent = known.code() == StatusCode::kUnknownChunk && store == StoreAt(static_cast<size_t>(own)) && !store->InQuarantine(chunk);
+    if ((known.ok() || absent) && (!best || info.accepted > best->accepted)) best = info;
+  }
+  if (!best) return best;
+  ReplicaInfo working;
+  const Status known = Query(chunk, &working);
+  if (known.ok() && working.accepted >= best->accepted) return std::nullopt;
+  // A disk that cannot be read at all may have a later copy.
+  const StorePtr store = StoreAt(static_cast<size_t>(own));
+  if (!store || (store->failed() && !store->read_only())) return std::nullopt;
+  best->read_only = true;
+  return best;
+}
+
+template <typename Reading>
+std::invoke_result_t<Reading, ChunkStore&> DiskSet::ReadAnywhere(ChunkId chunk, const Reading& read) const {
+  const Result<StorePtr> own = Find(chunk);
+  auto result = own.ok() ? read(**own) : own.status();
+  if (!MayBeOnReadOnlyDisk(result.code()) || Locate(chunk) < 0) return result;
+  for (const StorePtr& store : ReadOnlyStores()) {
+    if (auto other = read(*store); !MayBeOnReadOnlyDisk(other.code())) return other;
+  }
+  return result;
+}
+
 Result<ReadData> DiskSet::Read(const wire::ReadRequest& request, bool verify) const {
   const auto held = Hold(request.chunk);
-  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
-  return store->Read(request, verify);
+  return ReadAnywhere(request.chunk, [&](ChunkStore& store) {
+    // No scrub visits a read-only disk, and the master must not count on a copy that is bad.
+    Result<ReadData> read = store.Read(request, verify || store.read_only());
+    if (read.code() == StatusCode::kCorrupt && store.read_only()) (void)store.MarkCorrupt(request.chunk, request.offset);
+    return read;
+  });
 }
 
 StartedRead DiskSet::StartRead(const wire::ReadRequest& request) const {
@@ -245,22 +286,26 @@ StartedRead DiskSet::StartRead(const wire::ReadRequest& request) const {
   const std::shared_lock held(ShardOf(request.chunk).switching, std::try_to_lock);
   if (!held || !CheckResponsive(request.chunk).ok()) return [this, request] { return Read(request, /*verify=*/false); };
   const Result<StorePtr> store = Find(request.chunk);
-  if (!store.ok()) return Result<ReadData>(store.status());
-  StartedRead started = (*store)->StartRead(request);
+  if (store.code() == StatusCode::kUnknownChunk) return Result<ReadData>(store.status());
+  StartedRead started = store.ok() ? (*store)->StartRead(request) : Result<ReadData>(store.status());
+  if (started.index() == 0 && MayBeOnReadOnlyDisk(std::get<0>(started).code()) && !ReadOnlyStores().empty())
+    return [this, request] { return Read(request, /*verify=*/false); };
   if (started.index() == 0) return started;
   // In this order, so that the read's pins go before its store can.
-  return [rest = std::pair(*store, std::get<1>(std::move(started)))] { return rest.second(); };
+  return [this, request, rest = std::pair(*store, std::get<1>(std::move(started)))] {
+    Result<ReadData> read = rest.second();
+    if (MayBeOnReadOnlyDisk(read.code()) && !ReadOnlyStores().empty()) return Read(request, /*verify=*/false);
+    return read;
+  };
 }
 
 Result<std::vector<wire::Digest>> DiskSet::Digests(const wire::DigestsRequest& request,
                                                    uint64_t* chunk_length) const {
-  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
-  return store->Digests(request, chunk_length);
+  return ReadAnywhere(request.chunk, [&](ChunkStore& store) { return store.Digests(request, chunk_length); });
 }
 
 Result<wire::ExtentsReply> DiskSet::Extents(const wire::ExtentsRequest& request) const {
-  CAIRN_ASSIGN_OR_RETURN(const StorePtr store, Find(request.chunk));
-  return store->Extents(request);
+  return ReadAnywhere(request.chunk, [&](ChunkStore& store) { return store.Extents(request); });
 }
 
 Result<uint64_t> DiskSet::AllocatedBytes(ChunkId chunk) const {
@@ -343,6 +388,8 @@ void DiskSet::SyncAbandon(ChunkId chunk) {
 
 Status DiskSet::MarkCorrupt(ChunkId chunk, uint64_t offset) {
   const auto held = Hold(chunk);
+  const int disk = Locate(chunk);
+  if (const StorePtr own = disk < 0 ? nullptr : StoreAt(static_cast<size_t>(disk)); own && own->read_only()) return own->MarkCorrupt(chunk, offset);
   CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   return store->MarkCorrupt(chunk, offset);
 }

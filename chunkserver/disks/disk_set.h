@@ -7,6 +7,8 @@
 // then all disks begin as after a loss of power, and promise and confirm nothing before the master gave them
 // an epoch floor.
 //
+// A read-only disk is a failed one that still answers reads. They name a stamp, so it does not matter what it has forgotten.
+//
 // Thread-safety: all methods may be called from any thread.
 //
 // A disk that is drained takes nothing new, and its chunks move to other disks of the server one by one (Relocate, driven by
@@ -61,7 +63,14 @@ class DiskSet : public DiskTable {
   // Only the master knows whether all disks that this server had are among these. From AwaitMaster until its answer (MasterAnswered, after
   // Distrust if one is missing) an absent replica promises and takes nothing (kUnavailable); those that are here go on.
   void AwaitMaster() { awaits_master_.store(true); }
-  void MasterAnswered() { awaits_master_.store(false); }
+  void MasterAnswered() {
+    awaits_master_.store(false);
+    holds_writers_.store(false);
+  }
+  // From the start until MasterAnswered. A disk cannot record that it was read-only, nor that its writers were fenced meanwhile: only the
+  // master knows that it needs an epoch floor.
+  void HoldWriters() { holds_writers_.store(true); }
+  bool holds_writers() const { return holds_writers_.load(); }
   // A master cannot fence the leases that it has forgotten. So no writer begins on existing data in an epoch below this one.
   void CloseEpochsBelow(Epoch below) { closed_below_.store(below.value()); }
   Epoch closed_below() const { return Epoch(closed_below_.load()); }
@@ -100,6 +109,8 @@ class DiskSet : public DiskTable {
   // kUnavailable when the chunk's disk is hung. Changes and flushes then fail at once; reads are still tried.
   Status CheckResponsive(ChunkId chunk) const;
   Status Query(ChunkId chunk, replication::ReplicaInfo* info) const;
+  // The replica on a read-only disk, unless a working disk has one as new. An empty one if the chunk would be on such a disk, and is not.
+  std::optional<replication::ReplicaInfo> ReadOnlyReplica(ChunkId chunk) const;
   Result<ReadData> Read(const wire::ReadRequest& request, bool verify) const;
   StartedRead StartRead(const wire::ReadRequest& request) const;
   Result<std::vector<wire::Digest>> Digests(const wire::DigestsRequest& request,
@@ -188,10 +199,14 @@ class DiskSet : public DiskTable {
   std::shared_lock<std::shared_mutex> Hold(ChunkId chunk) const;
   // The working store that has the chunk; kUnknownChunk or the failure of its disk.
   Result<StorePtr> Find(ChunkId chunk) const;
+  // What `read` gets from the store that Find gives, or failing that from a read-only one.
+  template <typename Reading>
+  std::invoke_result_t<Reading, ChunkStore&> ReadAnywhere(ChunkId chunk, const Reading& read) const;
   Result<StorePtr> FindResponsive(ChunkId chunk) const;  // as Find, and not hung
   Result<StorePtr> FindOrPlace(ChunkId chunk, bool replace_failed = false);
 
   std::atomic<bool> awaits_master_{false};
+  std::atomic<bool> holds_writers_{false};
   std::atomic<uint64_t> closed_below_{0};
   std::atomic<bool> tracks_locations_{false};  // a single disk needs no table, until a second one is added
   bool listed_first_disk_ = false;             // by TrackLocations

@@ -100,6 +100,20 @@ std::vector<std::string> DiskTable::WorkingDirectories() const {
   return directories;
 }
 
+std::vector<std::string> DiskTable::ReadableDirectories() const {
+  std::vector<std::string> directories;
+  for (const auto& [directory, store] : named_stores()) {
+    if (!store->failed() || store->read_only()) directories.push_back(directory);
+  }
+  return directories;
+}
+
+std::vector<StorePtr> DiskTable::ReadOnlyStores() const {
+  std::vector<StorePtr> found = stores();
+  std::erase_if(found, [](const StorePtr& store) { return !store->read_only(); });
+  return found;
+}
+
 DiskIdentity DiskTable::identity() const {
   const std::vector<StorePtr> all = stores();
   for (const StorePtr& store : all) {
@@ -164,6 +178,7 @@ std::vector<DiskStatus> DiskTable::States() const {
     if (const StorePtr store = StoreAt(disk)) {
       state.disk = store->identity().disk;
       state.amnesic = store->amnesic();
+      state.read_only = !state.failure.ok() && store->read_only();
       state.hung_ms = store->hung_ms();
       state.probe_us = store->probe_us();
     }

@@ -53,6 +53,7 @@ struct DiskStatus {
   DiskQueueDepth queue;
   uint32_t index = 0;
   uint64_t sync_lag_ms = 0;  // as in SyncLag
+  bool read_only = false;    // with a failure: its replicas can still be read
 };
 
 using StorePtr = std::shared_ptr<ChunkStore>;
@@ -90,6 +91,8 @@ class DiskTable {
   std::vector<StorePtr> stores() const;
   std::vector<std::pair<std::string, ChunkStore*>> named_stores() const;  // valid until a disk is removed
   std::vector<std::string> WorkingDirectories() const;
+  std::vector<std::string> ReadableDirectories() const;  // those, and the read-only ones
+  std::vector<StorePtr> ReadOnlyStores() const;
 
   // These disks, by identity, are emptied; no others are.
   void SetDraining(const std::set<Uuid>& disks);

@@ -80,6 +80,10 @@ Status RequestHandler::CheckMutation(const wire::MutateRequest& request,
 // Checks again afterwards: the master may have been told meanwhile that nothing was written in this epoch.
 template <typename Change>
 Status RequestHandler::UnlessClosed(Epoch epoch, Stamp base, replication::ReplicaInfo* info, const Change& change) const {
+  if (disks_->holds_writers()) {
+    (void)disks_->Query(info->chunk, info);
+    return {StatusCode::kUnavailable, "this chunkserver takes no writes until it has reached the master after its start"};
+  }
   const auto open = [&] { return base == Stamp{} || epoch >= disks_->closed_below(); };
   if (open()) {
     CAIRN_RETURN_IF_ERROR(change());

@@ -12,6 +12,9 @@ bool Contains(const std::vector<ServerId>& servers, ServerId server) {
   return std::find(servers.begin(), servers.end(), server) != servers.end();
 }
 
+// A replica on a read-only disk cannot begin. A sync gives it another disk, if its server has one.
+bool MovesToAnotherDisk(const ReplicaInfo& info, Stamp base) { return info.read_only && base != Stamp{}; }
+
 }  // namespace
 
 Reconfiguration::Reconfiguration(ReconfigureInput input) : input_(std::move(input)) {
@@ -360,7 +363,7 @@ void Reconfiguration::InstallAll() {
     const bool known = member.fence == Ask::kAnswered;
     const bool stale = known && member.info.accepted != base_;
     const bool damaged = known && member.info.corrupt && intact_source;
-    if (stale || damaged) {
+    if (stale || damaged || MovesToAnotherDisk(member.info, base_)) {
       member.install = Install::kNeedsSync;
     } else {
       SendBegin(member);
@@ -396,7 +399,7 @@ std::vector<ServerId> Reconfiguration::LeavingHolders() const {
   std::vector<ServerId> holders;
   for (bool corrupt : {false, true}) {
     for (const Member& member : members_) {
-      if (member.in_new || member.fence != Ask::kAnswered || member.info.accepted != base_) continue;
+      if ((member.in_new && !member.info.read_only) || member.fence != Ask::kAnswered || member.info.accepted != base_) continue;
       if (member.info.corrupt == corrupt) holders.push_back(member.server);
     }
   }
@@ -510,6 +513,10 @@ void Reconfiguration::OnMemberBack(ServerId server) {
   if (phase_ == Phase::kFencing || !member->in_new || member->install == Install::kDone) return;
   // After an activation under a live writer the member is out of date by the time it would be done.
   if (phase_ != Phase::kInstalling && input_.purpose == ReconfigurePurpose::kLiveWriter) return;
+  if (MovesToAnotherDisk(member->info, base_)) {
+    member->install = Install::kNeedsSync;
+    return SendWaitingSyncs();
+  }
   // Begin tells again where it stands; a begin on a replica that has begun is answered with its stamp.
   SendBegin(*member);
 }
@@ -593,7 +600,8 @@ std::string Reconfiguration::WaitReason() const {
       if (!fencing || Votes(member, reached)) {
         ++have;
       } else {
-        missing.push_back({member.server, Status(StatusCode::kDamaged, "answered, but lost power since")});
+        missing.push_back({member.server, Status(StatusCode::kDamaged, member.info.read_only ? "answered, but its read-only disk may have lost writes"
+                                                                                             : "answered, but lost power since")});
       }
     } else if (fencing && member.lost) {
       missing.push_back({member.server, Status(StatusCode::kUnavailable, "declared lost")});

@@ -104,11 +104,11 @@ void FillAnswer(const ReplicaAudit& audit, const proto::ChunkRecord& record, con
     replica->set_detail(outcome.status.message());
   } else if (outcome.status.code() == StatusCode::kUnknownChunk) {
     replica->set_state("missing");
-  } else if (!outcome.status.ok() || !outcome.has_info) {
+  } else if ((!outcome.status.ok() && !outcome.info.read_only) || !outcome.has_info) {
     replica->set_state("unknown");
     replica->set_detail(outcome.status.ToString());
   } else {
-    replica->set_state(StateOf(record, outcome.info));
+    replica->set_state(outcome.info.read_only ? "read-only" : StateOf(record, outcome.info));
     replica->set_promised(outcome.info.promised.value());
     *replica->mutable_accepted() = ToProto(outcome.info.accepted);
     *replica->mutable_durable() = ToProto(outcome.info.durable);

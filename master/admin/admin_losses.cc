@@ -37,6 +37,16 @@ std::vector<ServerId> ServersWithQuarantine(const ServerRegistry& servers) {
   return found;
 }
 
+// The good blocks of a damaged copy can be kept only on a disk that takes writes.
+std::string ReadOnlyHint(const ServerRegistry& servers, const proto::ChunkRecord& record) {
+  for (const uint32_t member : record.members()) {
+    const ServerInfo* server = servers.Find(ServerId(member));
+    if (server != nullptr && std::ranges::any_of(server->disks, &proto::DiskInfo::read_only))
+      return "; first repair the read-only disk of " + ToString(server->id) + ", which may have more of it";
+  }
+  return {};
+}
+
 Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& request,
                   proto::LossesResponse* response) {
   // An empty list would pass for "nothing is lost".
@@ -77,7 +87,7 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
       range->set_offset(record->index() * file->chunk_bytes());
       range->set_length(record->length());
       range->set_kind(std::string(LossKindName(loss->kind)));
-      range->set_reason(EscapeInvalidUtf8(loss->reason) + hint);
+      range->set_reason(EscapeInvalidUtf8(loss->reason) + hint + ReadOnlyHint(deps.servers, *record));
     }
     if (static_cast<size_t>(response->ranges_size()) > kLossesPage) {
       response->set_next(chunk.value());

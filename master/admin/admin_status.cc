@@ -51,7 +51,7 @@ constexpr uint32_t kFlapping = 3;
 constexpr uint32_t kRecentEvents = 8;
 
 std::string DiskState(const proto::DiskInfo& disk) {
-  if (disk.failed()) return "failed";
+  if (disk.failed()) return disk.read_only() ? "read-only" : "failed";
   if (IsHung(disk)) return "hung";
   if (disk.draining()) return disk.chunks() == 0 ? "drained" : "draining";
   if (!TakesNewChunks(disk)) return "full";
@@ -149,7 +149,9 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
                              FormatSeconds(static_cast<int64_t>(std::min<uint64_t>(disk.sync_lag_ms(), INT32_MAX)) * kNanosPerMilli) +
                              "; check the device and its load");
     }
-    if (disk.failed()) {
+    if (disk.read_only()) {
+      response->add_warnings(where + " is read-only; leave it in until no chunk lacks a copy: " + disk.problem());
+    } else if (disk.failed()) {
       response->add_warnings(where + " failed: " + disk.problem());
     } else if (disk.draining()) {
       // Somebody asked for it; `disk list` tells how far it is.

@@ -75,6 +75,10 @@ Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
   if (!disk.server->up || disk.info == nullptr)
     return {StatusCode::kFailedPrecondition, name + (disk.server->up ? " no longer has the disk" : " is down") +
                                                  ": only a disk that can be read is drained"};
+  if (disk.info->read_only()) {
+    return {StatusCode::kFailedPrecondition,
+            "the disk is read-only, so repair is copying its replicas to other disks already; `cairn status` shows what is left"};
+  }
   if (disk.info->failed()) {
     return {StatusCode::kFailedPrecondition,
             "the disk has failed (" + disk.info->problem() + "): what it held is copied from other servers by itself"};

@@ -209,7 +209,9 @@ void DeleteProcedure::Perform() {
             if (prepare) {
               self->decision_->OnPrepareReply(chunk, server, outcome.status, outcome.info);
             } else {
-              self->decision_->OnAbortReply(chunk, server, outcome.status);
+              // Repair waits for the abort. A failed disk records no late prepare, and reports its tombstones if it ever works again.
+              const bool disk_failed = outcome.answered && outcome.status.code() == StatusCode::kIoError;
+              self->decision_->OnAbortReply(chunk, server, disk_failed ? Status::Ok() : outcome.status);
             }
             self->Perform();
           });

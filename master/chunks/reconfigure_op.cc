@@ -212,6 +212,7 @@ bool ReconfigureOp::Begin() {
   }
   ++attempts_;
   all_asked_ = false;
+  read_only_.clear();
   sync_error_ = StatusCode::kOk;
   replication::ReconfigureInput input;
   input.chunk = request_.chunk;
@@ -470,9 +471,7 @@ void ReconfigureOp::Perform(replication::ReconfigureAction action) {
     const auto record = ChunkRecordOf(deps_.meta, request_.chunk);
     command.mutable_fence()->set_unquarantine(procedure_->input().open && record && RestoreReport::IsFromBackup(deps_.meta, *record));
     Command(fence->server, std::move(command), timeout_ms,
-            [server = fence->server](Reconfiguration& procedure, const CommandOutcome& outcome) {
-              procedure.OnFenceReply(server, outcome.status, outcome.info);
-            });
+            [this, server = fence->server](Reconfiguration&, const CommandOutcome& outcome) { OnFenced(server, outcome); });
   } else if (const auto* begin = std::get_if<replication::BeginMember>(&action)) {
     concerned_.insert(begin->server);
     proto::ChunkCommand command;
@@ -510,6 +509,39 @@ void ReconfigureOp::Perform(replication::ReconfigureAction action) {
     OnActivate(*activate);
   } else if (const auto* carrier = std::get_if<replication::AddCarrier>(&action)) {
     deps_.audit.add_carrier(request_.chunk, carrier->stamp, carrier->server);
+  }
+}
+
+// A read-only disk records no promise. In its place stands the epoch floor that the disk gets before it takes a write again, which is
+// certain once its failure is durably in the roster.
+void ReconfigureOp::OnFenced(ServerId server, const CommandOutcome& outcome) {
+  if (!outcome.info.read_only || outcome.info.corrupt) {
+    read_only_.erase(server);
+    procedure_->OnFenceReply(server, outcome.status, outcome.info);
+    return HearReadOnlyMembers();
+  }
+  const auto failed = [](const proto::DiskRecord& disk) { return disk.failed() && !disk.missing(); };
+  const bool recorded = std::ranges::any_of(deps_.servers.Find(server)->roster, failed);
+  auto resume = [&deps = deps_, me = id, attempt = attempts_, server, recorded, info = outcome.info] {
+    auto* op = deps.scheduler.FindOperation<ReconfigureOp>(me);
+    if (op == nullptr || op->procedure_ == nullptr || op->attempts_ != attempt) return;
+    deps.scheduler.Wake(me);
+    if (!recorded) return op->Perform(replication::FenceMember{server, op->procedure_->input().epoch});
+    op->read_only_[server] = info;
+    op->procedure_->OnFenceReply(server, {StatusCode::kUnavailable, "its disk is read-only"}, info);
+    op->HearReadOnlyMembers();
+  };
+  if (recorded) return deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), std::move(resume));
+  deps_.timers.At(deps_.time.now() + deps_.options.heartbeat_ms * kNanosPerMilli / 4, std::move(resume));
+}
+
+// Only when the others cannot decide: a base that such a disk alone has may prove unreadable.
+void ReconfigureOp::HearReadOnlyMembers() {
+  if (procedure_->phase() != Reconfiguration::Phase::kFencing || procedure_->outstanding()) return;
+  for (auto& [server, info] : std::exchange(read_only_, {})) {
+    info.amnesic = deps_.options.rules.Hold(ServiceRule::kReadOnlyIsAmnesic);
+    info.floor.reset();
+    procedure_->OnFenceReply(server, Status::Ok(), info);
   }
 }
 

@@ -39,7 +39,9 @@ namespace {
 void TellFailedDisk(EventLog& events, ServerId server, const proto::DiskInfo& disk) {
   events.Add(Severity::kError, "disk.failed",
              ToString(server) + ": disk " + disk.path() +
-                 " failed; what it held is copied from other servers: " + disk.problem(),
+                 (disk.read_only() ? " is read-only; what it holds is copied to other disks: "
+                                   : " failed; what it held is copied from other servers: ") +
+                 disk.problem(),
              {.server = server});
 }
 

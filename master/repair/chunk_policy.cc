@@ -12,7 +12,8 @@ Survival SurvivalOf(const ChunkFacts& chunk) {
   for (const MemberFacts& member : chunk.members) {
     const auto fragment = std::ranges::find(chunk.fragments, member.server, &ChunkFacts::Fragment::holder);
     if (fragment != chunk.fragments.end() && fragment->spare) continue;  // the same fragment twice
-    if (member.condition == ReplicaCondition::kCurrent) ++survival.intact;
+    if (member.condition == ReplicaCondition::kCurrent || member.condition == ReplicaCondition::kReadOnly)
+      ++survival.intact;
     if (member.condition == ReplicaCondition::kCorrupt) ++survival.damaged;
   }
   return survival;

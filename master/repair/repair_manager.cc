@@ -215,7 +215,8 @@ ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
     } else if (difference != nullptr) {
       member.condition = difference->condition;
       // After a failed attempt elsewhere, its own server gets a turn.
-      member.lost_disk = member.condition == ReplicaCondition::kMissing && server->lost_disk() && (tried == attempts_.end() || member.failed_last);
+      const bool lost = member.condition == ReplicaCondition::kMissing || member.condition == ReplicaCondition::kReadOnly;
+      member.lost_disk = lost && server->lost_disk() && (tried == attempts_.end() || member.failed_last);
     } else if (!server->reported) {
       // Just back: what it has is known when its report is complete, which is not waited for without end.
       member.condition = ReplicaCondition::kDown;

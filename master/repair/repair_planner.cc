@@ -145,6 +145,10 @@ class Planner {
     }
     std::stable_sort(down_.begin(), down_.end(), [this](const auto* a, const auto* b) { return DueTime(*a) < DueTime(*b); });
     if (plan_.valid_copies < chunk_.write_quorum || !MayReconfigure()) CountSpares();
+    if (!plan_.sources.empty()) return;  // a disk in trouble is read only when there is no other
+    for (const MemberFacts& member : chunk_.members) {
+      if (member.condition == ReplicaCondition::kReadOnly) plan_.sources.push_back(member.server);
+    }
   }
 
   // Any spare can be copied from. It can become a member if its failure domain has no other copy.

@@ -46,6 +46,11 @@ Status RepairManager::EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& rec
       away += (away.empty() ? "" : ", ") + (down ? deps_.servers.DownReason(member, deps_.time.now()) : ToString(member) + " does not answer");
       continue;
     }
+    // Once it is open, the chunk could not even be read before it has found other disks.
+    if (const ReplicaDifference* known = deps_.audit.Find(chunk, member); known != nullptr && known->condition == ReplicaCondition::kReadOnly) {
+      away += (away.empty() ? "" : ", ") + ToString(member) + " has it on a read-only disk";
+      continue;
+    }
     ++up;
     if (std::ranges::count(record.carriers(), value) > 0 && deps_.audit.Find(chunk, member) == nullptr) ++current;
   }

@@ -132,7 +132,10 @@ void ReplicaAudit::OnDiskFailed(ServerId server) {
 void ReplicaAudit::OnSealed(ChunkId chunk, ServerId server, Epoch epoch) {
   Clear(chunk, server);
   const auto report = reports_.find(server);
-  if (report != reports_.end() && epoch < report->second.registered) Ask(chunk, server);
+  if (report == reports_.end()) return;
+  // The chunk may have been open, and so passed over, when its disk turned read-only.
+  const bool read_only = std::ranges::any_of(deps_.servers.Find(server)->disks, &proto::DiskInfo::read_only);
+  if (epoch < report->second.registered || read_only) Ask(chunk, server);
 }
 
 void ReplicaAudit::OnReport(ServerId server, const proto::ReplicaReport& report) {
@@ -158,6 +161,7 @@ void ReplicaAudit::OnReport(ServerId server, const proto::ReplicaReport& report)
 void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info, bool reported) {
   const ChunkId chunk = WholeChunkOf(info.chunk);
   auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (info.read_only && (!record || !IsRecordedCopy(*record, server, info.chunk))) return;  // it can be neither a spare nor erased
   deps_.forms.OnCopy(server, info, record ? &*record : nullptr);
   if (!record) {
     deps_.restore_report.OnUnknownReplica(info);
@@ -195,13 +199,14 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
   const Stamp sealed = FromProto(record->sealed());
   // A report is as old as its beginning, and answers to commands overtake it: what it says against a copy is asked again.
   if (reported && (info.accepted < sealed || Find(chunk, server) != nullptr)) return Ask(chunk, server);
-  if (info.tombstone) deps_.deletes.AbortStray(chunk, server);
+  if (info.tombstone && !info.read_only) deps_.deletes.AbortStray(chunk, server);
   if (info.corrupt) {
     Note(chunk, server, ReplicaCondition::kCorrupt, "holds a block that failed its checksum");
   } else if (info.accepted == sealed) {
     // A holder does not know what a decoder found. The repair reads the fragment, and decides.
     const ReplicaDifference* known = Find(chunk, server);
     if (IsCoded(*record) && known != nullptr && known->condition == ReplicaCondition::kCorrupt) return;
+    if (info.read_only) return Note(chunk, server, ReplicaCondition::kReadOnly, "its disk takes no more writes");
     Clear(chunk, server);
     if (!IsCarrier(*record, server)) AddCarrier(chunk, sealed, server);
   } else if (info.accepted < sealed || IsCoded(*record)) {
@@ -391,7 +396,8 @@ void ReplicaAudit::OnAnswer(ChunkId stored, ServerId server, const CommandOutcom
     unknown = false;
   }
   const StatusCode code = outcome.status.code();
-  const bool has = outcome.answered && outcome.status.ok() && outcome.has_info;
+  const bool read_only = outcome.info.read_only && outcome.info.accepted != Stamp{};
+  const bool has = outcome.answered && (outcome.status.ok() || read_only) && outcome.has_info;
   const bool has_not = outcome.answered && code == StatusCode::kUnknownChunk;
   const bool disk_failed = outcome.answered && code == StatusCode::kIoError && unknown;  // nor did it report the chunk
   if (has || has_not || disk_failed) {

@@ -147,7 +147,8 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
     deps_.commander.Send(server_, std::move(command), Deadline(), [self = shared_from_this(), chunk](const CommandOutcome& outcome) {
       const StatusCode code = outcome.status.code();
       const bool has_not = outcome.answered && (code == StatusCode::kUnknownChunk || code == StatusCode::kIoError);  // or its disk failed
-      const bool has = outcome.answered && outcome.status.ok() && outcome.has_info;
+      const bool read_only = outcome.info.read_only && outcome.info.accepted != Stamp{};
+      const bool has = outcome.answered && (outcome.status.ok() || read_only) && outcome.has_info;
       std::optional<ReplicaInfo> info;
       if (has) {
         info = outcome.info;

@@ -163,7 +163,8 @@ std::vector<ServerId> FragmentSources(const ChunkFacts& chunk) {
   std::vector<ServerId> sources;
   for (size_t position = 0; position < chunk.fragments.size(); ++position) {
     const MemberFacts holder = HolderOf(chunk, position);
-    if (holder.condition == ReplicaCondition::kCurrent || holder.condition == ReplicaCondition::kCorrupt) {
+    if (holder.condition == ReplicaCondition::kCurrent || holder.condition == ReplicaCondition::kCorrupt ||
+        holder.condition == ReplicaCondition::kReadOnly) {
       sources.push_back(holder.server);
     } else if (chunk.fragments[position].spare) {
       sources.push_back(chunk.fragments[position].spare);

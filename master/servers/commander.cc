@@ -23,6 +23,7 @@ replication::ReplicaInfo FromProto(const proto::ReplicaInfoProto& info) {
   if (info.has_epoch_floor()) result.floor = Epoch(info.epoch_floor());
   result.corrupt = info.corrupt();
   result.missed = info.missed();
+  result.read_only = info.read_only();
   result.lineage = LineageOf(info.lineage());
   return result;
 }

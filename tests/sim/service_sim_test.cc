@@ -100,6 +100,10 @@ TEST_F(ServiceSimulator, ALateWriteNeedsALeaseThatTheMasterKnows) {
   EXPECT_GT(sums.marks["a late write was refused"], 0u);
 }
 
+TEST_F(ServiceSimulator, ReadOnlyDisksGiveWhatTheyHoldAndPromiseNothing) {
+  EXPECT_GT(Run(Focus::kReadOnlyDisks, 12).marks["an open chunk was recovered from read-only disks"], 0u);
+}
+
 TEST_F(ServiceSimulator, ASyncFailsExactlyIfAPowerCutTookItsWrites) {
   Sums sums = Run(Focus::kLateSync, 100);
   EXPECT_GT(sums.marks["a write survived until its sync"], 10u);

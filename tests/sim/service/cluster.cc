@@ -69,6 +69,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kPowerCuts:
     case Focus::kTimes:
       return mix & (kFailover | kQuotas | kCold);
+    case Focus::kReadOnlyDisks:
+      return mix & ~(kDrains | kRestore | kFailover);
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:
@@ -92,7 +94,7 @@ Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
 
   int64_t count =
       options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : world.Between(3, 5);
-  if (options.focus == Focus::kConversions) count = 6;
+  if (options.focus == Focus::kConversions || options.focus == Focus::kReadOnlyDisks) count = 6;
   for (NodeId node = 1; node <= count; ++node) {
     kernel.AddMachine(node, NewClock());
     servers.push_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node, masters.addresses(),

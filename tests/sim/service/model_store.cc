@@ -102,6 +102,7 @@ Status ModelStore::Flush() {
   const uint64_t changes = flushed_changes_ + unflushed_.size();
   kernel_.threads().Sleep(world_.Between(1, 8));
   WaitIfSlow();
+  CAIRN_RETURN_IF_ERROR(failure());
   Persist(changes);
   return Status::Ok();
 }
@@ -116,12 +117,16 @@ void ModelStore::Reopen() {
 }
 
 void ModelStore::LosePower() {
+  DropUnsynced();
+  amnesic_ = true;
+}
+
+void ModelStore::DropUnsynced() {
   const uint64_t kept = world_.Chance(500) ? 0 : world_.Random(unflushed_.size() + 1);
   if (kept > 0 && kept < unflushed_.size()) world_.Mark("power loss left a part of what was not synced");
   Persist(flushed_changes_ + kept);
   unflushed_.clear();
   live_ = durable_;
-  amnesic_ = true;
 }
 
 bool ModelStore::DamageOneBlock(ChunkId chunk) {
@@ -173,6 +178,7 @@ chunkserver::StoreUsage ModelStore::Usage() const {
 Status ModelStore::Settle(ChunkId chunk, const replication::Verdict& verdict, Info* info,
                           const std::function<Status(StoredReplica&)>& edit) {
   if (info != nullptr && Find(chunk) != nullptr) *info = InfoOf(chunk);
+  CAIRN_RETURN_IF_ERROR(failure());
   if (amnesic_) return {StatusCode::kUnavailable, "the disk waits for its epoch floor"};
   if (verdict.action == Action::kRefuse) return verdict.status;
   if (verdict.action == Action::kDuplicate && Find(chunk) != nullptr) return Status::Ok();

@@ -55,6 +55,9 @@ class ModelStore final : public chunkserver::ChunkStore {
 
   void Reopen();
   void LosePower();
+  // Neither leaves a trace on the disk.
+  void DropUnsynced();
+  void set_read_only(bool read_only) { read_only_ = read_only; }
   // False: it found none.
   bool DamageOneBlock(ChunkId chunk);
   // Deletes, promises, truncations and syncs that take mutations back have their reserve.
@@ -63,12 +66,15 @@ class ModelStore final : public chunkserver::ChunkStore {
 
   const chunkserver::DiskIdentity& identity() const override { return identity_; }
   Status SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) override;
-  bool amnesic() const override { return amnesic_; }
+  bool amnesic() const override { return amnesic_ || read_only_; }
   Status SetAmnesic() override;
   Status SetEpochFloor(Epoch floor) override;
   Epoch epoch_floor() const override { return floor_; }
-  bool failed() const override { return false; }
-  Status failure() const override { return Status::Ok(); }
+  bool failed() const override { return read_only_; }
+  bool read_only() const override { return read_only_; }
+  Status failure() const override {
+    return read_only_ ? Status(StatusCode::kIoError, "the disk is read-only") : Status::Ok();
+  }
   chunkserver::StoreUsage Usage() const override;
 
   Status Mutate(const wire::MutateRequest& request, Bytes data, Info* info) override;
@@ -127,6 +133,7 @@ class ModelStore final : public chunkserver::ChunkStore {
   ReplicaWatch& watch_;
   chunkserver::DiskIdentity identity_{.disk = Uuid::Random()};
   bool amnesic_ = false;
+  bool read_only_ = false;
   Epoch floor_;
   std::map<ChunkId, Version> live_;
   std::map<ChunkId, Version> durable_;

@@ -16,6 +16,7 @@
 #include "tests/sim/service/master_watch.h"
 #include "tests/sim/service/own_process.h"
 #include "tests/sim/service/power_cut_drill.h"
+#include "tests/sim/service/read_only_drill.h"
 #include "tests/sim/service/relay_drill.h"
 #include "tests/sim/service/restore_drill.h"
 #include "tests/sim/service/restorer.h"
@@ -114,6 +115,7 @@ class Simulation {
     if (focus == Focus::kLateSync) return RunLateSyncDrill(cluster_, InUse().site());
     if (focus == Focus::kPowerCuts) return RunPowerCutDrill(cluster_, InUse().site());
     if (focus == Focus::kTimes) return RunTimesDrill(cluster_, InUse().site());
+    if (focus == Focus::kReadOnlyDisks) return RunReadOnlyDrill(cluster_, InUse().site());
     if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);

@@ -69,7 +69,7 @@ export function spaceBar(disks, options = {}) {
 export const securityMode = (status) => status.security || "open";
 export const healthKind = (health) => ({ healthy: "ok", degraded: "warn", unavailable: "bad" }[health] || "idle");
 export const diskKind = (state) => ({ ok: "ok", full: "warn", amnesic: "warn", draining: "info", drained: "info",
-                                        missing: "bad", failed: "bad", hung: "bad" }[state] || "idle");
+                                        missing: "bad", failed: "bad", "read-only": "bad", hung: "bad" }[state] || "idle");
 export function serverKind(server) {
   if (server.state !== "up") return server.mode === "maintenance" ? "warn" : "bad";
   const disk = server.disks.some((one) => diskKind(one.state) === "bad");
@@ -92,7 +92,7 @@ export function eventRow(event) {
            h("span", { class: "muted nowrap" }, f.clock(event.unix_ms)), h("span", { class: "grow event-text" }, event.text));
 }
 
-const kMember = { current: "ok", stale: "warn", missing: "bad", corrupt: "bad", unreachable: "bad", tombstone: "info" };
+const kMember = { current: "ok", stale: "warn", "read-only": "warn", missing: "bad", corrupt: "bad", unreachable: "bad", tombstone: "info" };
 const kChunk = { sealed: "ok", open: "info", recovering: "warn", deleting: "info", damaged: "bad" };
 export const memberKind = (state) => kMember[state] || "idle";
 export const chunkTag = (chunk) => tag(kChunk[chunk.state] || "idle", chunk.state);

@@ -94,7 +94,7 @@ function attention(status) {
       : server.unreachable ? `unreachable at ${server.address}`
       : server.mode !== "in service" ? server.mode
       : server.downs_last_hour >= 3 ? `went down ${server.downs_last_hour} times within the hour`
-      : server.slow ? `slow: ${server.slow}` : "has a failed, hung or missing disk";
+      : server.slow ? `slow: ${server.slow}` : "has a failed, read-only, hung or missing disk";
     rows.push(h("li", { class: "row", "data-key": server.server }, dot(kind), serverLink(server.server), h("span", { class: "muted" }, why)));
   }
   const up = status.servers.filter((server) => server.state === "up").length;
