@@ -160,6 +160,7 @@ struct ClientStats {
   uint64_t bytes_compressed = 0;         // file data that was sent or received compressed, at its plain size
   uint64_t compression_saved_bytes = 0;  // by how much it shrank
   uint64_t unsynced_renames = 0;         // replaced a file although their source could not be synced
+  uint64_t servers_up = 0;               // as the master last said
 };
 
 class Client {

@@ -136,6 +136,12 @@ Status Restarter::Restart(const std::string& named, const net::Socket& asker, co
   const client::ClientStats stats = fs_.Stats();
   if (stats.state != "connected")
     return {StatusCode::kUnavailable, "the mount needs its master for this: " + stats.state};
+  // The successor opens these before it serves.
+  for (const std::string& argument : arguments_) {
+    if (argument.starts_with(session_.options().mountpoint + "/"))
+      return {StatusCode::kInvalidArgument,
+              argument + " is below the mount point: mount again, with another path"};
+  }
   const net::Socket own_program(open("/proc/self/exe", O_PATH | O_CLOEXEC));
   if (!own_program) return ErrnoStatus(errno, "/proc/self/exe");
   proto::MountHandover record;

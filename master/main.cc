@@ -407,7 +407,19 @@ int RunAcceptCopiedTails(const Flags& flags) {
   return cairn::kExitOk;
 }
 
+// In the background, the master leaves its working directory.
+void MakePathsAbsolute(Flags& flags) {
+  auto& server = flags.server;
+  for (std::string* path : {&flags.data, &flags.admin_token_file, &server.core.security.key_file, &server.console.certificate_file,
+                            &server.console.key_file, &server.console.url_file, &server.group.etcd.ca_file, &server.group.etcd.cert_file,
+                            &server.group.etcd.key_file}) {
+    std::error_code error;
+    if (const std::string absolute = std::filesystem::absolute(*path, error); !error) *path = absolute;
+  }
+}
+
 int Run(Flags& flags) {
+  if (flags.daemon.background) MakePathsAbsolute(flags);
   if (flags.accept_copied_tails) return RunAcceptCopiedTails(flags);
   PlaceClusterKey(flags);
   cairn::CreateFilesPrivately();

@@ -187,6 +187,7 @@ ClientStats ClientImpl::Stats() {
   locks_.Count(&stats.locks_held, &stats.locks_waiting);
   if (servers_ != nullptr) {
     for (const ServerEntry& server : servers_->All()) {
+      if (server.alive) ++stats.servers_up;
       if (!server.alive) stats.servers_down.push_back(servers_->Describe(server.server));
     }
   }

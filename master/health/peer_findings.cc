@@ -66,17 +66,18 @@ void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::Statu
 
 void AddClockFindings(const SessionRegistry& sessions, int64_t limit_ms, proto::StatusResponse* status) {
   constexpr uint64_t kNamedClients = 3;
-  uint64_t count = 0;
+  uint64_t ahead = 0, behind = 0;
   for (const auto& [id, session] : sessions.all()) {
     const int64_t skew_ms = session.clock_skew_ms;
     if (session.channel == nullptr || (skew_ms >= -limit_ms && skew_ms <= limit_ms)) continue;
-    if (++count > kNamedClients) continue;
-    status->add_notes(EscapeInvalidUtf8(fmt::format(
-        "the clock of client {} (session {}) is {:.1f} s {} the master's, which sets all file times; check "
-        "the time service on both",
-        session.client_name, id.value(), std::abs(static_cast<double>(skew_ms)) / 1000,
-        skew_ms < 0 ? "behind" : "ahead of")));
+    if (++(skew_ms > 0 ? ahead : behind) > kNamedClients) continue;
+    *(skew_ms > 0 ? status->add_warnings() : status->add_notes()) = EscapeInvalidUtf8(
+        fmt::format("the clock of client {} (session {}) is {:.1f} s {}; check the time service on both",
+                    session.client_name, id.value(), std::abs(static_cast<double>(skew_ms)) / 1000,
+                    skew_ms > 0 ? "ahead of the master's, so incremental backups made there can miss changes"
+                                : "behind the master's, which sets all file times"));
   }
+  const uint64_t count = ahead + behind;
   if (count > kNamedClients)
     status->add_notes(
         fmt::format("the clocks of {} clients differ from the master's: see `cairn session list`", count));

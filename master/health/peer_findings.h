@@ -18,8 +18,7 @@ inline constexpr int64_t kPeerReportAgeNanos = 8'000'000'000;
 // Partitions between chunkservers, and cloned chunkservers.
 void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::StatusResponse* status);
 
-// Clients whose clocks differ from the master's by more than `limit_ms`. Only notes: file times do not
-// suffer.
+// Clients whose clocks differ from the master's by more than `limit_ms`.
 void AddClockFindings(const SessionRegistry& sessions, int64_t limit_ms, proto::StatusResponse* status);
 
 // Which chunkservers cannot reach this master, and what to do; empty if none says so.

@@ -85,3 +85,22 @@ def test_the_first_open_waits_for_the_whole_start(start, binaries, tmp_path):
             assert f"@cairn-mount-0:{os.minor(point.stat().st_dev)}" in Path("/proc/net/unix").read_text()
         finally:
             run("umount", "-l", point)
+
+
+def test_a_mount_with_its_log_below_it_refuses_to_restart(start, binaries, tmp_path):
+    cluster, point = start(), tmp_path / "point"
+    point.mkdir()
+    run(binaries / "cairn-mount", cluster.address("master"), point, "--log-file", point / "mount.log")
+    cluster.require_refusal("below the mount point", "mount", "restart", str(point))
+    assert os.listdir(point) == []
+
+
+def test_a_master_in_the_background_keeps_its_relative_paths(namespaces, binaries, tmp_path):
+    run("env", "-C", tmp_path, binaries / "cairn-master", "--data=relative-data", "--listen=127.0.0.1:0",
+        "--background", "--address-file=address", "--pid-file=pid", "--log-file=log")
+    cairn = binaries / "cairn", "--master", (tmp_path / "address").read_text().strip()
+    try:
+        run(*cairn, "--admin-token-file", tmp_path / "relative-data/admin-token", "master", "backup",
+            tmp_path / "backup")
+    finally:
+        run("kill", (tmp_path / "pid").read_text().strip())

@@ -57,8 +57,8 @@ def test_changes_of_slow_and_fast_clients_are_stamped_in_order(start):
     assert times == sorted(times)
 
     assert wait_until(lambda: cluster.json("status")["skewed_sessions"] == "2")
-    behind, ahead = ([note for note in cluster.json("status")["notes"] if f"{top} " in note]
-                     for top in (slow, fast))
+    behind, ahead = ([line for line in cluster.json("status")[kind] if f"{top} " in line]
+                     for kind, top in (("notes", slow), ("warnings", fast)))
     assert "s behind" in behind[0] and "s ahead of" in ahead[0]
     assert cluster.cairn("session", "list").count("its clock is") == 2
 
