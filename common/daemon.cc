@@ -85,7 +85,7 @@ bool StandardErrorIsCollected() {
 bool SendStandardErrorToSystemLog() {
   const sockaddr_un address{.sun_family = AF_UNIX, .sun_path = "/dev/log"};
   for (const int type : {SOCK_DGRAM, SOCK_STREAM}) {
-    const int fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
+    const int fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);  // a stalled logger loses lines, and stops nothing
     if (fd < 0) continue;
     const bool connected = connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
     if (connected) {

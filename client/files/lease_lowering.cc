@@ -103,7 +103,7 @@ void LeaseLowering::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool o
     }
     // A client that ends does not wait once per batch for a master that is not there: it recovers what stays.
     if (unreachable && shutdown_->stopping()) return;
-    shutdown_->NoteProgress();
+    if (!unreachable) shutdown_->NoteProgress();
   }
 }
 

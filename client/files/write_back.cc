@@ -197,7 +197,8 @@ WriteBack::Due WriteBack::FindDue(const std::vector<FilePtr>& files, Round round
       }
     }
     if (closed) due.sealing.push_back(file->inode);
-    if (seals.to_tell || (written && (open_too || closed))) due.commit.push_back(file);
+    if (seals.to_tell || (closed && everything) || (written && (open_too || closed)))
+      due.commit.push_back(file);
   }
   return due;
 }

@@ -43,16 +43,21 @@ void MountSync::FlushWritten(const std::vector<FilePtr>& files, std::vector<Stat
   results->assign(files.size(), Status::Ok());
   std::atomic<size_t> next{0};
   std::atomic<size_t> done{0};
+  std::atomic<bool> any_failed{false};
   const auto flush = [&] {
     const InterruptScope scope([this] { return shutdown_->GaveUp(); });
     for (size_t i = next++; i < files.size(); i = next++) {
+      const auto began = steady_clock::now();
       auto use = EnterIfWriting(files[i], steady_clock::time_point::max());
       if (!use.ok()) {
         (*results)[i] = use.status();
       } else if (*use) {
         (*results)[i] = files[i]->data->FlushDurable();
       }
-      if ((*results)[i].ok()) shutdown_->NoteProgress();
+      if (!(*results)[i].ok()) any_failed = true;
+      // A file with nothing to sync says nothing about the servers, and would give the next ones the full wait again.
+      const bool worked = !any_failed || steady_clock::now() - began > milliseconds(1);
+      if ((*results)[i].ok() && worked && !shutdown_->GaveUp()) shutdown_->NoteProgress();
       ++done;
     }
   };

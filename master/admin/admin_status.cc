@@ -150,7 +150,7 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
                              "; check the device and its load");
     }
     if (disk.read_only()) {
-      response->add_warnings(where + " is read-only; leave it in until no chunk lacks a copy: " + disk.problem());
+      response->add_warnings(where + " is read-only; leave it in until no chunk lacks a copy, then replace it (`cairn disk list` has the cause)");
     } else if (disk.failed()) {
       response->add_warnings(where + " failed: " + disk.problem());
     } else if (disk.draining()) {

@@ -77,7 +77,7 @@ Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
                                                  ": only a disk that can be read is drained"};
   if (disk.info->read_only()) {
     return {StatusCode::kFailedPrecondition,
-            "the disk is read-only, so repair is copying its replicas to other disks already; `cairn status` shows what is left"};
+            "the disk is read-only, so repair is copying its replicas to other disks already, as far as there are any; `cairn status` shows what is left"};
   }
   if (disk.info->failed()) {
     return {StatusCode::kFailedPrecondition,

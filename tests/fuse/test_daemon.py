@@ -113,6 +113,8 @@ def test_the_log_continues_in_the_system_log_also_after_a_restart(cluster, place
         cluster.cairn("mount", "restart", place)
         while b"restarted as" not in system_log.recv(4096):
             pass
+        for _ in range(12):  # more lines than its queue holds, and nobody reads them
+            cluster.cairn("mount", "restart", place)
 
 
 @pytest.mark.parametrize("streams", ["2>log", "--log-file log <&- >&- 2>&-",

@@ -81,7 +81,8 @@ def test_backups_see_a_change_after_the_masters_clock_was_put_back(start):
         assert seen.st_mtime <= seen.st_ctime <= time.time()
 
 
-@pytest.mark.parametrize("masters, stopped", [(1, ("master", "cs")), (1, ("cs",)), (3, ("master", "cs"))])
+@pytest.mark.parametrize("masters, stopped", [(1, ("master", "cs")), (1, ("cs",)), (1, ("master",)),
+                                              (3, ("master", "cs"))])
 def test_closed_files_keep_their_times_when_servers_stop_before_the_mount(start, tmp_path, masters, stopped):
     options = [f"--masters={masters}"]
     cluster = start(*options)
@@ -96,6 +97,8 @@ def test_closed_files_keep_their_times_when_servers_stop_before_the_mount(start,
     for number in range(5):
         run("cp", "-p", source, top / f"copied{number}")
         (top / f"written{number}").write_text("written")
+    source.chmod(0o444)
+    run("rsync", "-a", source, top / "read-only")  # its times are committed while it is still open
     with open(top / "overwritten", "r+") as file:
         file.write("after")
 
@@ -111,3 +114,17 @@ def test_closed_files_keep_their_times_when_servers_stop_before_the_mount(start,
     again = start(*options).mount("again")
     assert {file.read_text() for file in again.iterdir()} == {"copied", "written", "aftere"}
     assert times(again) == before
+
+
+def test_a_mount_without_servers_waits_for_them_only_once(start, tmp_path):
+    cluster = start()
+    top = cluster.mount("top", "--pid-file", tmp_path / "run/top.pid", "-o", "write_timeout_ms=3000")
+    files = [open(top / str(number), "wb", buffering=0) for number in range(800)]
+    for file in files[::2]:  # the others have nothing to sync
+        file.write(b"data")
+    for file in files:
+        file.close()
+    mount = cluster.pid("top")
+    cluster.kill("master", "cs1", "cs2", "cs3")
+    os.kill(mount, signal.SIGTERM)
+    assert wait_until(lambda: not os.path.exists(f"/proc/{mount}"), 60), "each batch of files waited anew"

@@ -188,7 +188,8 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
   if (commit.has_atime()) *record.mutable_atime() = commit.atime();
   if (commit.has_mtime()) *record.mutable_mtime() = commit.mtime();
   // The master may have changed the inode since (chmod of a file that is being written).
-  if (commit.has_ctime() && Later(commit.ctime(), record.ctime())) *record.mutable_ctime() = commit.ctime();
+  const bool from_fast_clock = record.ctime().seconds() > c.now().seconds() + 1;
+  if (commit.has_ctime() && (from_fast_clock || Later(commit.ctime(), record.ctime()))) *record.mutable_ctime() = commit.ctime();
   if (commit.add_mode() != 0) {
     record.set_mode(record.mode() | (commit.add_mode() & 0777));
     if (!record.access_acl().empty()) record.set_access_acl(AclWithMode(record.access_acl(), record.mode()));
