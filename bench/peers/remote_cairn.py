@@ -20,6 +20,7 @@ class RemoteCairn(Cairn):
                  programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
         super().__init__(work, name, programs)
         self.programs = programs
+        self.mount_options = "rw"
         self.parts: dict[str, subprocess.Popen[bytes]] = {}
         self.identity: list[str] = []  # flags of the client's programs
 
@@ -73,7 +74,7 @@ class RemoteCairn(Cairn):
         identity = f",identity={self.identity[-1]}" if self.identity else ""
         point.mkdir(exist_ok=True)
         self.spawn(*self.on_client, self.programs / "cairn-mount", self.master, point, "--foreground",
-                   "-o", "rw" + identity, log="mount.log")
+                   "-o", self.mount_options + identity, log="mount.log")
         wait_for("Cairn is mounted", point.is_mount)
         process: subprocess.Popen[bytes] = self.daemons[-1]
         return process

@@ -69,6 +69,7 @@ def rows(tree, lease=0):
         "credit": (CHANGES, dict(file, lease=lease)),
         "announce": (CHANGES, dict(file, lease=lease, count=1)),
         "write_back": (CHANGES, {"commits": [dict(file, lease=lease, durable=[{"chunk": tree.chunk}],
+                                                  timed_chunks=[{"chunk": tree.chunk}],
                                                   seals=[dict(chunk=tree.chunk, never_begun=True)])]}),
         "accessed": (OWN, {"files": [dict(file, atime={"seconds": 2**33})]}),
         "capabilities": (OWN, {"chunks": [tree.chunk]}),
@@ -204,7 +205,11 @@ def each_field_is_checked(_):
                 if op == "write_back" and mixed["commits"][0]["durable"] == [{"chunk": world.a.chunk}]:
                     # Ignored, like a chunk that was forked since. If it counted, this stamp would be refused.
                     stamp = dict(chunk=world.a.chunk, stamp={"epoch": 2**60})
-                    session.ok(write_back={"commits": [dict(mixed["commits"][0], durable=[stamp])]})
+                    kept = dict(mixed["commits"][0], durable=[stamp], keep=pb.LEASE_WRITE)
+                    session.ok(write_back={"commits": [kept]})
+                    continue
+                if op == "write_back" and mixed["commits"][0]["timed_chunks"] == [{"chunk": world.a.chunk}]:
+                    session.ok(write_back=mixed)  # a chunk's recovery reads only the lease of its own file
                     continue
                 reply = session.call(**{op: mixed})
                 if own[op][0] != OWN and b"not a chunk of inode" not in reply.status.message:

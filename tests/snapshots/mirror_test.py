@@ -113,7 +113,8 @@ def a_transfer_that_fits_the_buffers_resumes_on_a_slow_link(cluster):
     cluster.cairn("stat", "/a/slow")  # so that the third replica is complete, too
     run("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "32mbit", "burst", "256k", "limit", "1m")
     running = spawn(cluster, *between(cluster, "a", "b"), "--once")
-    require(wait_until(lambda: carried() > 13 * MIB), "it stalls")  # the source's 8, and some of three copies
+    # Of at least 32: the source's 8, more if reads are hedged, and three copies.
+    require(wait_until(lambda: carried() > 20 * MIB, pause_s=0.05), "it stalls")
     running.terminate()
     require(running.wait() == 130, running.stderr.read())
     run("tc", "qdisc", "del", "dev", "lo", "root")
