@@ -1,4 +1,4 @@
-"""Names that nobody changes stay valid beside other clients' work, and a mount's first user finds it ready."""
+"""Names that nobody changes stay valid beside other clients' work, and daemons start in good order."""
 
 import itertools
 import os
@@ -76,7 +76,8 @@ def test_the_first_open_waits_for_the_whole_start(start, binaries, tmp_path):
     point.mkdir()
     # The main thread reaps its probe of the new mount late, so requests are served long before it goes on.
     slowly = ["strace", "-qqo/dev/null", "-ewait4", "-einject=wait4:delay_enter=300000"]
-    with subprocess.Popen([*slowly, binaries / "cairn-mount", "-f", cluster.address("master"), point]) as mount:
+    command = binaries / "cairn-mount", "-f", cluster.address("master"), point
+    with subprocess.Popen([*slowly, *command]) as mount:
         try:
             while not point.is_mount():
                 assert mount.poll() is None
