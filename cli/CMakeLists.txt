@@ -12,8 +12,9 @@ cairn_library(cairn_cli
   SOURCES copy/batch.cc copy/cluster_tree.cc copy/commands.cc copy/content.cc copy/copier.cc copy/destination.cc
           copy/exclude.cc copy/file_copier.cc copy/interruption.cc copy/local_tree.cc copy/metadata.cc copy/move.cc
           copy/move_by_copy.cc copy/operands.cc copy/progress.cc copy/replica_commands.cc copy/reporter.cc
-          copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/verify.cc core/find_expression.cc
-          rsync/entry_updater.cc rsync/exact_metadata.cc rsync/path_filter.cc rsync/rsync_command.cc rsync/tree_pruning.cc rsync/tree_updater.cc
+          copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/tree_walk.cc copy/verify.cc core/find_expression.cc
+          rsync/entry_updater.cc rsync/mode_rules.cc rsync/path_filter.cc rsync/path_list.cc rsync/rsync_command.cc
+          rsync/rsync_operands.cc rsync/source_remover.cc rsync/sources.cc rsync/tree_pruner.cc rsync/tree_updater.cc
           files/attributes.cc files/change.cc files/find.cc files/glob.cc files/job_control.cc
           files/location.cc files/location_text.cc files/ls.cc files/mkdir.cc files/operands.cc
           files/overlapped_calls.cc files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc

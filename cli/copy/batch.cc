@@ -22,7 +22,7 @@ void CopyBatch::Run(const std::vector<CopyOperand>& sources, bool several) {
   const auto present = to_.tree->Stat(to_.location.path, true);
   // A symbolic link that cannot be followed may still be replaced.
   if (!present.ok() && present.code() != StatusCode::kNotFound &&
-      (ExitCodeOf(present.status()) != kExitFailure || !to_.tree->Stat(to_.location.path, false).ok()))
+      (!LeadsNowhere(present.code()) || !to_.tree->Stat(to_.location.path, false).ok()))
     return reporter_.Report(present.status());
   into_directory_ = options_.target != TargetKind::kName && present.ok() &&
                     present->attr.type == client::FileType::kDirectory;

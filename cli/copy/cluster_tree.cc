@@ -6,7 +6,9 @@
 #include <cstdio>
 #include <future>
 
+#include "cli/copy/deep_paths.h"
 #include "cli/copy/tree.h"
+#include "client/transactions/tree_sync.h"
 
 namespace cairn::cli {
 namespace {
@@ -117,7 +119,9 @@ class ClusterWriter final : public Writer {
   }
   Status Clear() override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, client_->GetAttr(caller_, inode_));
-    const bool capable = client_->GetXattr(caller_, inode_, client::kCapability).ok();
+    const Status capability = client_->GetXattr(caller_, inode_, client::kCapability).status();
+    const bool capable = capability.ok();
+    if (!capable && capability.code() != StatusCode::kNoAttribute) return capability.WithContext(path_);
     if (caller_.uid == 0) {  // root keeps the set-id bits
       if (capable) CAIRN_RETURN_IF_ERROR(client_->RemoveXattr(caller_, inode_, client::kCapability).WithContext(path_));
     } else if (capable || (entry.attr.mode & (S_ISUID | S_ISGID)) != 0) {
@@ -156,16 +160,20 @@ class ClusterTree final : public Tree {
     return Info{entry.attr, device_};
   }
 
-  Status ForEach(const std::string& directory,
-                 const std::function<Status(const std::string&, const Info&)>& visit) override {
+  Status ForEach(const std::string& directory, const std::function<Status(const Listed&)>& visit) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(directory, true));
     const Status searchable = client_->Access(caller_, entry.attr.inode, X_OK);
-    const Status status = ForEachEntry(*client_, caller_, entry.attr.inode, [&](const client::DirectoryEntry& item) -> Status {
-      CAIRN_RETURN_IF_ERROR(searchable);
-      if (!item.entry) return Status::Ok();
-      return visit(item.name, Info{item.entry->attr, device_});
-    });
-    return status.WithContext(Name(directory));
+    for (uint64_t cursor = 0;;) {
+      auto page = client_->ReadDirectory(caller_, entry.attr.inode, cursor, 1000, /*with_attributes=*/true);
+      if (!page.ok() || page->empty()) return page.status().WithContext(Name(directory));
+      if (!searchable.ok()) return searchable.WithContext(Name(directory));
+      cursor = page->back().cursor;
+      for (client::DirectoryEntry& item : *page) {
+        const Result<bool> present = CompleteEntry(*client_, caller_, item);
+        if (present.ok() && !*present) continue;
+        CAIRN_RETURN_IF_ERROR(visit({item.name, {KnownAttributes(item), device_}, present.ok() ? Status::Ok() : present.status().WithContext(Name(directory))}));
+      }
+    }
   }
 
   Status ForEachName(const std::string& directory, size_t limit, const std::function<void(const std::string&)>& visit) override {
@@ -182,7 +190,9 @@ class ClusterTree final : public Tree {
 
   Result<std::string> ReadLink(const std::string& path) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
-    return client_->ReadLink(caller_, entry.attr.inode);
+    auto target = client_->ReadLink(caller_, entry.attr.inode);
+    if (!target.ok()) return target.status().WithContext(Name(path));
+    return target;
   }
 
   Result<std::unique_ptr<Reader>> Open(const std::string& path) override {
@@ -220,6 +230,10 @@ class ClusterTree final : public Tree {
   }
 
   bool IsCluster() const override { return true; }
+  bool AllChunkserversAreDown() override {
+    const client::ClientStats stats = client_->Stats();
+    return stats.servers_up == 0 && !stats.servers_down.empty();
+  }
 
   Result<std::unique_ptr<Writer>> OpenPart(const std::string& path, uint32_t mode, const std::set<uint32_t>& owners) override {
     CAIRN_ASSIGN_OR_RETURN(const auto where, Parent(path));
@@ -257,6 +271,13 @@ class ClusterTree final : public Tree {
     return client_->SyncEverything();
   }
 
+  Status SyncEntry(const std::string& path) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
+    const InodeId inode = entry.attr.inode;
+    return (entry.attr.type == FileType::kRegular ? client::SyncOneFile(*client_, caller_, inode) : client_->FsyncInode(inode))
+        .WithContext("sync " + Name(path));
+  }
+
   Status Rename(const std::string& from, const std::string& to, IfExists if_exists) override {
     CAIRN_ASSIGN_OR_RETURN(const auto source, Parent(from));
     CAIRN_ASSIGN_OR_RETURN(const auto target, Parent(to));
@@ -270,6 +291,7 @@ class ClusterTree final : public Tree {
   }
   Status RemoveDirectory(const std::string& path) override {
     CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));
+    deep_.Forget(path);
     return client_->Rmdir(caller_, parent.parent, parent.name).WithContext("remove " + Name(path));
   }
   Status MakeDirectory(const std::string& path, uint32_t mode) override {
@@ -303,13 +325,16 @@ class ClusterTree final : public Tree {
     return client_->SetAttr(caller_, entry.attr.inode, change).status().WithContext("set attributes of " + Name(path));
   }
 
-  Result<XattrMap> Xattrs(const std::string& path, bool follow) override {
+  Result<XattrMap> Xattrs(const std::string& path, bool follow, XattrFilter wanted) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, follow));
-    CAIRN_ASSIGN_OR_RETURN(const auto names, client_->ListXattr(caller_, entry.attr.inode));
+    const auto names = client_->ListXattr(caller_, entry.attr.inode);
+    if (!names.ok()) return names.status().WithContext(Name(path));
     XattrMap all;
-    for (const std::string& name : names) {
+    for (const std::string& name : *names) {
+      if (!wanted(name)) continue;
       auto value = client_->GetXattr(caller_, entry.attr.inode, name);
-      if (value.code() == StatusCode::kNoAttribute || IsRefusal(value.status())) continue;
+      // A local file system does not even list `trusted.` to those who may not read it.
+      if (value.code() == StatusCode::kNoAttribute || (name.starts_with("trusted.") && IsRefusal(value.status()))) continue;
       if (!value.ok()) return value.status().WithContext(Name(path));
       all.emplace(name, *value);
     }
@@ -330,11 +355,17 @@ class ClusterTree final : public Tree {
   static constexpr client::OpenFlags kWriteOnly{.read = false, .write = true};
 
   Result<Entry> Resolve(const std::string& path, bool follow) {
+    if (const auto place = deep_.Parent(path)) {
+      auto found = client_->Lookup(caller_, place->parent, place->name);
+      if (!found.ok()) return found.status().WithContext(Name(path));
+      if (!follow || found->attr.type != FileType::kSymlink) return found;
+    }
     auto entry = client::ResolvePath(*client_, caller_, path, follow);
     if (!entry.ok()) return entry.status().WithContext(Name(path));
     return entry;
   }
   Result<client::ParentAndName> Parent(const std::string& path) {
+    if (auto place = deep_.Parent(path)) return *std::move(place);
     auto parent = client::ResolveParent(*client_, caller_, path);
     if (!parent.ok()) return parent.status().WithContext(Name(path));
     return parent;
@@ -343,6 +374,7 @@ class ClusterTree final : public Tree {
   Client* const client_;
   client::Caller caller_;  // constant after construction
   const uint64_t device_;
+  DeepPaths deep_{*client_, caller_};
 };
 
 }  // namespace

@@ -121,12 +121,16 @@ Status CopyDense(Reader& reader, Writer& writer, Meters meters) {
   }
 }
 
-Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters) {
+Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters, Status* unread) {
+  const auto of_second = [unread](auto result) {
+    if (unread != nullptr) *unread = result.status();
+    return result;
+  };
   std::vector<std::byte> a(StepOf(meters, kCopyBlockBytes)), b(a.size());
   for (uint64_t at = 0;;) {
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const size_t got_a, first.Read(at, a));
-    CAIRN_ASSIGN_OR_RETURN(const size_t got_b, second.Read(at, b));
+    CAIRN_ASSIGN_OR_RETURN(const size_t got_b, of_second(second.Read(at, b)));
     const size_t both = std::min(got_a, got_b);
     if (std::memcmp(a.data(), b.data(), both) != 0)
       return Comparison{at + static_cast<uint64_t>(std::ranges::mismatch(a, b).in1 - a.begin()), false};
@@ -135,7 +139,7 @@ Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters) 
     if (both < a.size()) return Comparison{at, got_a == got_b};
     if (!MayEndInHole(a)) continue;
     CAIRN_ASSIGN_OR_RETURN(const uint64_t data_a, first.NextData(at));
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t data_b, second.NextData(at));
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t data_b, of_second(second.NextData(at)));
     const uint64_t next = std::max(at, std::min(data_a, data_b));
     Advance(meters, next - at, 0);
     at = next;

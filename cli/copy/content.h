@@ -27,6 +27,7 @@ struct Comparison {
   uint64_t equal_bytes = 0;  // at the start of both files
   bool identical = false;
 };
-Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters);
+// A failure to read `second` is also left in `unread`.
+Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters, Status* unread = nullptr);
 
 }  // namespace cairn::cli

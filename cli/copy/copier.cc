@@ -1,20 +1,17 @@
 #include "cli/copy/copier.h"
 
-#include <thread>
 #include <utility>
 
 #include "cli/copy/exclude.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/metadata.h"
-#include "common/threads.h"
 
 namespace cairn::cli {
 namespace {
 
 using client::FileType;
 
-constexpr uint64_t kSmallFileBytes = 256 << 10;
-constexpr size_t kQueueBound = 1024;
+constexpr int kQueueBound = 1024;
 
 // cp(1) makes a directory without these, and later grants them by the umask, even under a default ACL.
 uint32_t WithheldBits(Preserve preserve) { return preserve.mode || preserve.owner ? 0077 : 0022; }
@@ -29,7 +26,12 @@ Copier::Copier(Context& context, CopyOptions options, Tree& from, Tree& to, Prog
       progress_(progress),
       umask_(ProcessUmask()),
       reporter_(context, progress),
-      files_(options_, from, to, {&progress, throttle}, reporter_) {}
+      files_(options_, from, to, {&progress, throttle}, reporter_),
+      walk_({.threads = std::max(options_.jobs, options_.small_jobs),
+             .queued = kQueueBound,
+             .failed = [this](const Status& status) { reporter_.Report(status, from_, to_); },
+             .stopped = [this] { return stopped(); },
+             .listed = [this] { progress_.ExpectedIsComplete(); }}) {}
 
 bool Copier::Run(const std::string& source, const std::string& destination) {
   const auto info = from_.Stat(source, !options_.recursive);
@@ -37,31 +39,15 @@ bool Copier::Run(const std::string& source, const std::string& destination) {
   if (!info.ok() ||
       (NamesItsCopy(source) && IsExcluded(options_.excludes, BaseName(source), info->attr.type)))
     return false;
-  {
-    MutexLock lock(mu_);
-    walked_ = false;
-  }
-  std::vector<std::thread> workers(
-      info->attr.type == FileType::kDirectory ? static_cast<size_t>(options_.jobs) : 1);
-  for (std::thread& worker : workers) worker = std::thread([this] { Worker(); });
-  while (info->attr.type == FileType::kDirectory && std::ssize(workers) < options_.small_jobs) {
-    std::thread further = StartThread([this] { Worker(); });
-    if (!further.joinable()) break;
-    workers.push_back(std::move(further));
-  }
-  Walk({source, destination, *info});
-  progress_.ExpectedIsComplete();
-  {
-    MutexLock lock(mu_);
-    walked_ = true;
-  }
-  work_.NotifyAll();
-  for (std::thread& worker : workers) worker.join();
+  walk_.Run([&](TreeWalk::Directory& all) {
+    Visit(all, {source, destination, *info}, NamesItsCopy(source) ? BaseName(source) : "", std::nullopt);
+    return Status::Ok();
+  });
   for (const CopyTask& task : std::exchange(further_names_, {})) {
     if (!stopped()) Record(task, CopyHardLink(task));
   }
-  for (const FilledDirectory& directory : std::exchange(directories_, {})) {
-    if (!stopped() && !options_.dry_run) reporter_.Report(FinishDirectory(directory), from_, to_);
+  for (; !directories_.empty(); directories_.pop_back()) {
+    if (!stopped() && !options_.dry_run) reporter_.Report(FinishDirectory(directories_.back()), from_, to_);
   }
   made_.clear();
   return copied_any_.exchange(false);
@@ -87,33 +73,10 @@ std::vector<CopiedFile> Copier::TakePassedOver() {
   return std::exchange(passed_over_, {});
 }
 
-// Without recursion, and with one path for each side that grows and shrinks: see cli/files/walk.h.
-void Copier::Walk(CopyTask task) {
-  const size_t root_bytes = task.source.size() - (task.source.ends_with('/') ? 1 : 0);
-  const std::string root_name = NamesItsCopy(task.source) ? BaseName(task.source) : "";
-  std::vector<Level> levels;
-  Visit(task, &levels);
-  while (!levels.empty() && !stopped()) {
-    Level& level = levels.back();
-    task.source.resize(level.source_bytes);
-    task.destination.resize(level.destination_bytes);
-    if (level.next == level.entries.size()) {
-      task.info = level.info;
-      if (level.final_mode || options_.preserve.any_metadata())
-        directories_.push_back({task, level.final_mode});
-      levels.pop_back();
-      continue;
-    }
-    const auto& [name, entry] = level.entries[level.next++];
-    task = {JoinPath(task.source, name), JoinPath(task.destination, name), entry};
-    if (!IsExcluded(options_.excludes, root_name + task.source.substr(root_bytes), entry.attr.type))
-      Visit(task, &levels);
-  }
-}
-
-void Copier::Visit(const CopyTask& task, std::vector<Level>* levels) {
+void Copier::Visit(TreeWalk::Directory& parent, const CopyTask& task, const std::string& path, std::optional<Devices> above) {
   const client::Attributes& attr = task.info.attr;
-  if (attr.type == FileType::kDirectory) return reporter_.Report(EnterDirectory(task, levels), from_, to_);
+  if (attr.type == FileType::kDirectory)
+    return parent.Descend([=, this](TreeWalk::Directory& directory) { return EnterDirectory(directory, task, path, above); });
   if (options_.resume && attr.type == FileType::kRegular && IsPartName(BaseName(task.source)))
     return reporter_.Warn(from_.Name(task.source) + ": left out, it is a part of an interrupted copy");
   if (options_.preserve.links && attr.nlink > 1 &&
@@ -121,25 +84,22 @@ void Copier::Visit(const CopyTask& task, std::vector<Level>* levels) {
     return further_names_.push_back(task);
   if (!CopiesContent(options_, task.info)) return Record(task, CopySpecial(task));
   progress_.ExpectMore(1, attr.size);
-  MutexLock lock(mu_);
-  while (queue_.size() >= kQueueBound) room_.Wait(mu_);
-  queue_.push_back(task);
-  work_.NotifyOne();
+  parent.Do([this, task] { return CopyFile(task); });
 }
 
-Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) {
+Status Copier::EnterDirectory(TreeWalk::Directory& directory, const CopyTask& task, const std::string& path, std::optional<Devices> above) {
   const auto& [source, destination, info] = task;
   if (!options_.recursive)
     return {StatusCode::kIsDirectory, from_.Name(source) + ": is a directory (use -r)"};
   if (made_.contains({info.device, info.attr.inode}))
     return {StatusCode::kInvalidArgument, from_.Name(source) + ": a directory cannot be copied into itself"};
-  if (!levels->empty() && (info.device & kClusterDevice) != 0 &&
-      info.device == levels->back().destination_device && info.device != levels->back().info.device) {
+  if (above && (info.device & kClusterDevice) != 0 && info.device == above->destination && info.device != above->source) {
     // A backup of a home directory would otherwise contain the cluster, and with it itself.
     reporter_.Warn(from_.Name(source) + ": left out, it is a mount of the cluster that the copy goes to");
     return Status::Ok();
   }
-  Level level{.source_bytes = source.size(), .destination_bytes = destination.size(), .info = info};
+  FilledDirectory filled{task};
+  Devices devices{.source = info.device};
   const uint32_t mode = info.attr.mode & 01777 & ~WithheldBits(options_.preserve);
   Status made = options_.dry_run ? CheckCreatable(to_, destination) : to_.MakeDirectory(destination, mode);
   // Not followed: a link to a directory may lead out of the tree that was named.
@@ -148,8 +108,8 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
   if (options_.dry_run && present.code() == StatusCode::kNotFound) {
     Announce(task);
     const auto parent = to_.Stat(DirectoryPrefix(destination), true);
-    if (levels->empty()) CAIRN_RETURN_IF_ERROR(parent.status());
-    level.destination_device = parent.ok() ? parent->device : levels->back().destination_device;
+    if (!above) CAIRN_RETURN_IF_ERROR(parent.status());
+    devices.destination = parent.ok() ? parent->device : above->destination;
   } else {
     CAIRN_RETURN_IF_ERROR(present.status());
     if (present->attr.type != FileType::kDirectory) {
@@ -161,26 +121,27 @@ Status Copier::EnterDirectory(const CopyTask& task, std::vector<Level>* levels) 
               from_.Name(source) + " and " + to_.Name(destination) + " are the same file"};
     if (made.ok() && !options_.dry_run) {
       Announce(task);
-      CAIRN_RETURN_IF_ERROR(MakeFillable(task, *present, &level));
+      CAIRN_RETURN_IF_ERROR(MakeFillable(*present, &filled));
     }
     if (!made.ok() && !options_.dry_run)
       RemoveAbandoned(to_, destination, SIZE_MAX, [&](const std::string& name) { return from_.Stat(JoinPath(task.source, name), false).ok(); });
     made_.insert({present->device, present->attr.inode});
-    level.destination_device = present->device;
+    devices.destination = present->device;
   }
-  Status listed = from_.ForEach(source, [&](const std::string& name, const Info& entry) {
-    level.entries.emplace_back(name, entry);
-    return CheckInterrupted();
+  // An unreadable directory still gets its metadata.
+  if (filled.final_mode || options_.preserve.any_metadata()) directories_.push_back(std::move(filled));
+  const auto excluded = [&](const Listed& entry) { return IsExcluded(options_.excludes, path + "/" + entry.name, entry.info.attr.type); };
+  return directory.List(from_, source, excluded, [&](const std::string& name, const Info& entry) {
+    Visit(directory, {JoinPath(task.source, name), JoinPath(task.destination, name), entry}, path + "/" + name, devices);
   });
-  levels->push_back(std::move(level));  // an unreadable directory still gets its metadata
-  return listed;
 }
 
-Status Copier::MakeFillable(const CopyTask& task, const Info& made, Level* level) {
+Status Copier::MakeFillable(const Info& made, FilledDirectory* directory) {
+  const CopyTask& task = directory->task;
   const Preserve preserve = options_.preserve;
   const uint32_t mode = made.attr.mode | (task.info.attr.mode & WithheldBits(preserve) & ~umask_);
   const uint32_t meanwhile = (preserve.mode || preserve.owner ? made.attr.mode : mode) | 0700;
-  if (!preserve.mode && mode != meanwhile) level->final_mode = mode;
+  if (!preserve.mode && mode != meanwhile) directory->final_mode = mode;
   if (meanwhile == made.attr.mode) return Status::Ok();
   const Status status = SetMode(to_, task.destination, meanwhile);
   return IsRefusal(status) ? Status::Ok() : status;  // some file systems have no modes
@@ -193,38 +154,17 @@ Status Copier::FinishDirectory(const FilledDirectory& directory) {
   return directory.final_mode ? SetMode(to_, task.destination, *directory.final_mode) : Status::Ok();
 }
 
-void Copier::Worker() {
-  const client::InterruptScope scope(CopyInterrupted);
-  for (;;) {
-    CopyTask task;
-    {
-      MutexLock lock(mu_);
-      while (queue_.empty() && !walked_) work_.Wait(mu_);
-      if (queue_.empty()) return;
-      task = std::move(queue_.front());
-      queue_.pop_front();
-    }
-    room_.NotifyOne();
-    if (stopped()) continue;
-    const bool large = task.info.attr.size > kSmallFileBytes;
-    if (large) {
-      MutexLock lock(mu_);
-      while (large_copies_ == options_.jobs) large_ended_.Wait(mu_);
-      ++large_copies_;
-    }
-    const auto outcome = stopped() ? Result<CopyOutcome>(CopyOutcome::kSkipped) : files_.Copy(task, nullptr);
-    if (large) {
-      MutexLock lock(mu_);
-      --large_copies_;
-      large_ended_.NotifyOne();
-    }
-    if (outcome.ok() && (*outcome == CopyOutcome::kSkipped || *outcome == CopyOutcome::kAlreadyEqual)) {
-      progress_.ExpectLess(1, task.info.attr.size);
-    } else if (outcome.ok()) {
-      progress_.AddFile();
-    }
-    Record(task, outcome);
+Status Copier::CopyFile(const CopyTask& task) {
+  const FileCopier::Turn turn(files_, task);
+  if (stopped()) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const CopyOutcome outcome, files_.Copy(task, nullptr));
+  if (outcome == CopyOutcome::kSkipped || outcome == CopyOutcome::kAlreadyEqual) {
+    progress_.ExpectLess(1, task.info.attr.size);
+  } else {
+    progress_.AddFile();
   }
+  Record(task, outcome);
+  return Status::Ok();
 }
 
 Result<CopyOutcome> Copier::CopyLeaf(const CopyTask& task) {
@@ -262,12 +202,18 @@ Result<CopyOutcome> Copier::CopyHardLink(const CopyTask& task) {
   }
   const auto present = to_.Stat(task.destination, false);
   const auto linked = to_.Stat(target, false);
+  if (present.code() != StatusCode::kNotFound) CAIRN_RETURN_IF_ERROR(present.status());
+  if (!options_.dry_run) CAIRN_RETURN_IF_ERROR(linked.status());
   if (present.ok() && linked.ok() && SameFile(*present, *linked)) return CopyOutcome::kSkipped;
   CAIRN_ASSIGN_OR_RETURN(const Destination destination, ExamineDestination(options_, from_, to_, task));
   // As in cp(1), -u does not keep a further name from being linked.
   if (destination.action == Destination::kSkip && options_.no_clobber) return CopyOutcome::kSkipped;
-  CAIRN_RETURN_IF_ERROR(MakeName(task.destination, destination.action,
-                                 [&](const std::string& path) { return to_.MakeLink(target, path); }));
+  const Status made = MakeName(task.destination, destination.action, [&](const std::string& path) { return to_.MakeLink(target, path); });
+  if (made.code() == StatusCode::kCrossDevice) {
+    reporter_.WarnUnlinked(to_, task.destination, target);
+    return CopyLeaf(task);
+  }
+  CAIRN_RETURN_IF_ERROR(made);
   return CopyOutcome::kUnverifiable;
 }
 

@@ -8,7 +8,6 @@
 #pragma once
 
 #include <atomic>
-#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "cli/copy/file_copier.h"
+#include "cli/copy/tree_walk.h"
 #include "cli/copy/verify.h"
 #include "common/mutex.h"
 
@@ -40,29 +40,22 @@ class Copier {
   uint64_t skipped() const { return skipped_; }
 
  private:
-  using FileKey = std::pair<uint64_t, InodeId>;
-
   struct FilledDirectory {
     CopyTask task;
-    std::optional<uint32_t> final_mode;
-  };
-  // A directory that the walk is in.
-  struct Level {
-    size_t source_bytes = 0, destination_bytes = 0;  // of the walk's paths, up to and with this directory
-    Info info;
-    uint64_t destination_device = 0;
     std::optional<uint32_t> final_mode = {};  // without -p, if it was made writable for the copy
-    std::vector<std::pair<std::string, Info>> entries = {};
-    size_t next = 0;  // in entries
+  };
+  // Of the directory that an entry was found in.
+  struct Devices {
+    uint64_t source = 0, destination = 0;
   };
 
-  void Walk(CopyTask task);
-  void Visit(const CopyTask& task, std::vector<Level>* levels);
-  Status EnterDirectory(const CopyTask& task, std::vector<Level>* levels);
-  Status MakeFillable(const CopyTask& task, const Info& made, Level* level);
+  // `path` is what --exclude sees.
+  void Visit(TreeWalk::Directory& parent, const CopyTask& task, const std::string& path, std::optional<Devices> above);
+  Status EnterDirectory(TreeWalk::Directory& directory, const CopyTask& task, const std::string& path, std::optional<Devices> above);
+  Status MakeFillable(const Info& made, FilledDirectory* directory);
   Status FinishDirectory(const FilledDirectory& directory);
 
-  void Worker();
+  Status CopyFile(const CopyTask& task);
   Result<CopyOutcome> CopyLeaf(const CopyTask& task);
   Result<CopyOutcome> CopySpecial(const CopyTask& task);
   Result<CopyOutcome> CopyHardLink(const CopyTask& task);
@@ -82,21 +75,17 @@ class Copier {
   std::atomic<bool> copied_any_{false};
 
   Mutex mu_;
-  CondVar work_, room_;
-  std::deque<CopyTask> queue_ CAIRN_GUARDED_BY(mu_);  // bounded
-  CondVar large_ended_;
-  int large_copies_ CAIRN_GUARDED_BY(mu_) = 0;
-  bool walked_ CAIRN_GUARDED_BY(mu_) = false;
   std::vector<CopiedFile> copied_ CAIRN_GUARDED_BY(mu_);
   std::vector<CopiedFile> passed_over_ CAIRN_GUARDED_BY(mu_);
   std::map<FileKey, std::string> link_targets_
       CAIRN_GUARDED_BY(mu_);  // the copies of files with several names
 
   // Used by the walking thread only.
-  std::vector<FilledDirectory> directories_;  // children first
+  std::vector<FilledDirectory> directories_;  // parents first
   std::set<FileKey> seen_linked_;
   std::vector<CopyTask> further_names_;
   std::set<FileKey> made_;  // destination directories: not copied into themselves
+  TreeWalk walk_;
 };
 
 }  // namespace cairn::cli

@@ -6,10 +6,13 @@ namespace {
 bool IsSymlink(const Info& info) { return info.attr.type == client::FileType::kSymlink; }
 
 // A symbolic link and its target count as one file, since either would destroy the other.
-bool WouldCopyOntoItself(Tree& from, Tree& to, const CopyTask& task, const Info& present) {
+Result<bool> WouldCopyOntoItself(Tree& from, Tree& to, const CopyTask& task, const Info& present) {
   if (IsSymlink(task.info) == IsSymlink(present)) return SameFile(task.info, present);
   const auto source = from.Stat(task.source, true);
   const auto target = to.Stat(task.destination, true);
+  for (const Status& found : {source.status(), target.status()}) {
+    if (!found.ok() && !LeadsNowhere(found.code())) return found;
+  }
   return source.ok() && target.ok() && SameFile(*source, *target);
 }
 
@@ -31,7 +34,8 @@ Result<Destination> ExamineDestination(const CopyOptions& options, Tree& from, T
   }
   CAIRN_RETURN_IF_ERROR(present.status());
   if (options.no_clobber) return Destination{Destination::kSkip, *present};
-  if (WouldCopyOntoItself(from, to, task, *present)) {
+  CAIRN_ASSIGN_OR_RETURN(const bool same, WouldCopyOntoItself(from, to, task, *present));
+  if (same) {
     return Status(StatusCode::kInvalidArgument,
                   from.Name(task.source) + " and " + to.Name(task.destination) + " are the same file");
   }

@@ -30,6 +30,21 @@ FileCopier::FileCopier(const CopyOptions& options, Tree& from, Tree& to, Meters 
                        CopyReporter& reporter)
     : options_(options), from_(from), to_(to), meters_(meters), reporter_(reporter), umask_(ProcessUmask()) {}
 
+FileCopier::Turn::Turn(FileCopier& files, const CopyTask& task)
+    : files_(task.info.attr.size > 256 << 10 ? &files : nullptr) {
+  if (files_ == nullptr) return;
+  const MutexLock lock(files.turns_mu_);
+  while (files.turns_ == files.options_.jobs) files.turn_ended_.Wait(files.turns_mu_);
+  ++files.turns_;
+}
+
+FileCopier::Turn::~Turn() {
+  if (files_ == nullptr) return;
+  const MutexLock lock(files_->turns_mu_);
+  --files_->turns_;
+  files_->turn_ended_.NotifyOne();
+}
+
 Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
   CAIRN_ASSIGN_OR_RETURN(const Destination destination, ExamineDestination(options_, from_, to_, task));
   if (destination.action == Destination::kSkip) return CopyOutcome::kSkipped;
@@ -59,9 +74,10 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
   return CopyOutcome::kUnverifiable;
 }
 
-Status FileCopier::Replace(const CopyTask& task) {
+Status FileCopier::Replace(const CopyTask& task, const std::function<void(client::Attributes&)>& adjust) {
   CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenSource(task));
-  CAIRN_ASSIGN_OR_RETURN(const client::Attributes attr, reader->Stat());
+  CAIRN_ASSIGN_OR_RETURN(client::Attributes attr, reader->Stat());
+  adjust(attr);
   return WriteNew({.path = task.source, .reader = *reader, .attr = attr, .replaces_data = true},
                   task.destination);
 }

@@ -28,12 +28,25 @@ enum class CopyOutcome : uint8_t {
 
 class FileCopier {
  public:
+  // Only --jobs large files hold one at a time, which bounds the buffers in use.
+  class Turn {
+   public:
+    Turn(FileCopier& files, const CopyTask& task);
+    ~Turn();
+    Turn(const Turn&) = delete;
+    Turn& operator=(const Turn&) = delete;
+
+   private:
+    FileCopier* const files_;  // null for a small file
+  };
+
   FileCopier(const CopyOptions& options, Tree& from, Tree& to, Meters meters, CopyReporter& reporter);
 
   // Reads `stream` instead of the task's source, unless it is null.
   Result<CopyOutcome> Copy(const CopyTask& task, Reader* stream);
-  // Gives the destination's name a new file, which keeps nothing of what had it.
-  Status Replace(const CopyTask& task);
+  // Gives the destination's name a new file, which keeps nothing of what had it. `adjust` gets the attributes
+  // of the open source, and may change its owner and mode.
+  Status Replace(const CopyTask& task, const std::function<void(client::Attributes&)>& adjust);
   // Copies the open file `source` to a pipe or device.
   Status Pour(const std::string& source, Reader& reader, Writer& writer);
 
@@ -69,6 +82,9 @@ class FileCopier {
   const Meters meters_;
   CopyReporter& reporter_;
   const uint32_t umask_;
+  Mutex turns_mu_;
+  CondVar turn_ended_;
+  int turns_ CAIRN_GUARDED_BY(turns_mu_) = 0;
   Mutex overwrite_mu_;  // two destinations may be names of one file
 };
 

@@ -16,10 +16,12 @@
 #include <mutex>
 #include <thread>
 
+#include "cli/copy/destination.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/streams.h"
 #include "cli/copy/tree.h"
 #include "cli/local/up.h"
+#include "common/net/socket.h"
 
 namespace cairn::cli {
 namespace {
@@ -32,6 +34,10 @@ Status LocalError(int error, const std::string& what) {
   switch (error) {
     case ELOOP:
       return {StatusCode::kLoop, status.message()};
+    case ENAMETOOLONG:
+      return {StatusCode::kNameTooLong, status.message()};
+    case EXDEV:
+      return {StatusCode::kCrossDevice, status.message()};
     case EROFS:
       return {StatusCode::kReadOnly, status.message()};
     case ENOTSUP:
@@ -227,8 +233,7 @@ class LocalTree final : public Tree {
     return result;
   }
 
-  Status ForEach(const std::string& directory,
-                 const std::function<Status(const std::string&, const Info&)>& visit) override {
+  Status ForEach(const std::string& directory, const std::function<Status(const Listed&)>& visit) override {
     DIR* handle = opendir(directory.c_str());
     if (handle == nullptr) return LocalError(errno, "open " + directory);
     Status status;
@@ -243,7 +248,7 @@ class LocalTree final : public Tree {
       if (name == "." || name == "..") continue;
       auto info = Stat(JoinPath(directory, name), false);
       if (info.code() == StatusCode::kNotFound) continue;  // gone meanwhile
-      status = info.ok() ? visit(name, *info) : info.status();
+      status = visit({name, info.ok() ? *info : Info{{.type = TypeOf(DTTOIF(entry->d_type))}}, info.status()});
       if (!status.ok()) break;
     }
     closedir(handle);
@@ -319,10 +324,21 @@ class LocalTree final : public Tree {
     return error == 0 ? Status::Ok() : LocalError(error, "write " + path + " to disk");
   }
 
+  Status SyncEntry(const std::string& path) override {
+    const auto sync = [](const std::string& each) {
+      const net::Socket file(open(each.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+      return file && fsync(file.fd()) == 0 ? Status::Ok() : LocalError(errno, "write " + each + " to disk");
+    };
+    CAIRN_ASSIGN_OR_RETURN(const Info info, Stat(path, false));
+    if (info.attr.type == FileType::kRegular) CAIRN_RETURN_IF_ERROR(sync(path));
+    return sync(DirectoryPrefix(path));
+  }
+
   Status Rename(const std::string& from, const std::string& to, IfExists if_exists) override {
     if (if_exists == IfExists::kFail) {
       if (renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_NOREPLACE) == 0) return Status::Ok();
-      if (Stat(to, false).ok()) return LocalError(EEXIST, to);  // also where the flag is not supported
+      const Result<Info> present = Stat(to, false);  // also where the flag is not supported
+      if (present.code() != StatusCode::kNotFound) return present.ok() ? LocalError(EEXIST, to) : present.status();
     }
     return rename(from.c_str(), to.c_str()) == 0 ? Status::Ok()
                                                  : LocalError(errno, "rename " + from + " to " + to);
@@ -360,7 +376,7 @@ class LocalTree final : public Tree {
     return Status::Ok();
   }
 
-  Result<XattrMap> Xattrs(const std::string& path, bool follow) override {
+  Result<XattrMap> Xattrs(const std::string& path, bool follow, XattrFilter wanted) override {
     XattrMap all;
     std::string names(65536, '\0');
     const ssize_t n = (follow ? listxattr : llistxattr)(path.c_str(), names.data(), names.size());
@@ -371,9 +387,11 @@ class LocalTree final : public Tree {
     for (size_t at = 0; at < static_cast<size_t>(n);) {
       const std::string name = names.c_str() + at;
       at += name.size() + 1;
+      if (!wanted(name)) continue;
       std::string value(65536, '\0');
       const ssize_t size = (follow ? getxattr : lgetxattr)(path.c_str(), name.c_str(), value.data(), value.size());
-      if (size < 0) continue;  // gone meanwhile, or not ours to read
+      if (size < 0 && errno == ENODATA) continue;  // gone meanwhile
+      if (size < 0) return LocalError(errno, "read extended attribute " + name + " of " + path);
       value.resize(static_cast<size_t>(size));
       all.emplace(name, value);
     }

@@ -1,119 +1,211 @@
 #include "cli/copy/metadata.h"
 
+#include <linux/posix_acl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 namespace cairn::cli {
 namespace {
 
+constexpr const char* kAccessAclName = "system.posix_acl_access";
+
 bool IsAclName(const std::string& name) { return name.starts_with("system.posix_acl_"); }
 
-// These vouch for the old content, or are offsets into it.
-bool EndsWithWrite(const std::string& name) {
-  return name == client::kCapability || name == "security.ima" || name == "security.evm" ||
-         name.starts_with("user.cairn.queue.");
+bool RunsAsRoot() { return geteuid() == 0; }
+
+// The offset of the rights of the entry with this tag, by linux/posix_acl_xattr.h; 0: there is none.
+size_t AclRightsAt(const std::string& acl, char tag) {
+  for (size_t at = 4; at + 8 <= acl.size(); at += 8) {
+    if (acl[at] == tag) return at + 2;
+  }
+  return 0;
 }
 
-bool SameOwners(const client::Attributes& a, const client::Attributes& b) {
-  return a.uid == b.uid && a.gid == b.gid;
+// As chmod(2) would.
+void PutModeIntoAcl(uint32_t mode, std::string& acl) {
+  const char group = AclRightsAt(acl, ACL_MASK) != 0 ? ACL_MASK : ACL_GROUP_OBJ;
+  for (const char tag : {char{ACL_OTHER}, group, char{ACL_USER_OBJ}}) {
+    if (const size_t at = AclRightsAt(acl, tag); at != 0) acl[at] = static_cast<char>(mode & 7);
+    mode >>= 3;
+  }
 }
 
-Status SetOwners(Tree& tree, const std::string& path, std::optional<uint32_t> uid, uint32_t gid) {
+// The others vouch for the old content, or are offsets into it.
+bool OutlivesWrite(const std::string& name) {
+  return name != client::kCapability && name != "security.ima" && name != "security.evm" &&
+         !name.starts_with("user.cairn.queue.");
+}
+
+bool RsyncCopies(const std::string& name) {
+  return IsAclName(name) || (RunsAsRoot() ? !name.starts_with("system.") : name.starts_with("user."));
+}
+
+client::SetAttributes OwnersToSet(const client::Attributes& wanted, const client::Attributes& present) {
   client::SetAttributes change;
-  change.uid = uid;
-  change.gid = gid;
-  return tree.SetAttributes(path, change);
+  if (wanted.uid != present.uid) change.uid = wanted.uid;
+  if (wanted.gid != present.gid) change.gid = wanted.gid;
+  return change;
 }
 
-// Also removes ACLs that the file inherited: the final mode would put their entries into effect.
-Status SetAcls(Tree& tree, const std::string& path, const XattrMap& wanted) {
-  const std::string no_entries("\x02\0\0\0", 4);  // the header of linux/posix_acl_xattr.h
-  CAIRN_ASSIGN_OR_RETURN(const XattrMap present, tree.Xattrs(path, false));
-  for (const auto& [name, value] : present) {
-    if (IsAclName(name) && !wanted.contains(name))
-      CAIRN_RETURN_IF_ERROR(tree.SetXattr(path, name, no_entries));
-  }
-  for (const auto& [name, value] : wanted) {
-    if (IsAclName(name)) CAIRN_RETURN_IF_ERROR(tree.SetXattr(path, name, value));
-  }
-  return Status::Ok();
+struct Metadata {
+  client::Attributes attr;
+  XattrMap xattrs = {};
+};
+
+Result<Metadata> ReadMetadata(Tree& tree, const std::string& path, const client::Attributes& attr,
+                              XattrFilter names) {
+  CAIRN_ASSIGN_OR_RETURN(XattrMap xattrs, tree.Xattrs(path, attr.type != client::FileType::kSymlink, names));
+  if (xattrs.contains(kAccessAclName)) PutModeIntoAcl(attr.mode, xattrs[kAccessAclName]);
+  return Metadata{attr, std::move(xattrs)};
 }
 
-// As with cp(1), a directory keeps these unless its source brings its own: a copy into a set-group-id
-// directory stays shared.
-uint32_t KeptSpecialBits(const client::Attributes& attr) {
-  return attr.type == client::FileType::kDirectory ? attr.mode & 07000 : 0;
+Result<Metadata> WantedByRsync(Tree& from, const CopyTask& task, const client::Attributes& present) {
+  client::Attributes attr = task.info.attr;
+  attr.atime = present.atime;
+  if (attr.uid != present.uid && !RunsAsRoot()) attr.uid = present.uid;
+  if (attr.gid != present.gid && !RunsAsRoot() && attr.gid != getegid() && group_member(attr.gid) == 0)
+    attr.gid = present.gid;
+  return ReadMetadata(from, task.source, attr, RsyncCopies);
 }
 
-// False: not permitted.
-Result<bool> PreserveOwners(Tree& tree, const std::string& path, const client::Attributes& wanted,
-                            Preserve what) {
-  if (!what.owner) return true;
-  CAIRN_ASSIGN_OR_RETURN(const Info present, tree.Stat(path, false));
-  if (SameOwners(present.attr, wanted)) return true;
-  const bool is_link = wanted.type == client::FileType::kSymlink;
-  // The new group must not have the rights of the old one, even for a moment.
-  if (what.mode && !is_link && (present.attr.mode & 0077) != 0)
-    CAIRN_RETURN_IF_ERROR(SetMode(tree, path, (present.attr.mode & 0700) | KeptSpecialBits(present.attr)));
-  const Status status = SetOwners(tree, path, wanted.uid, wanted.gid);
-  if (status.ok()) return true;
-  if (!IsRefusal(status)) return status;
-  if (!is_link && present.attr.gid != wanted.gid) {
-    const Status group = SetOwners(tree, path, std::nullopt, wanted.gid);
-    if (!group.ok() && !IsRefusal(group)) return group;
+// A new owner clears capabilities and set-id bits, the mode may forbid setting attributes, and an ACL changes
+// the mode: hence the order. Wherever an error ends it, the copy is no more open than it was or is to be.
+class MetadataWriter {
+ public:
+  struct Rules {
+    Preserve what;
+    bool lenient = false;  // as cp(1): what is not allowed or not possible is left out
+    XattrFilter removes;   // the attributes of the copy that go if they are not wanted
+  };
+
+  MetadataWriter(Tree& tree, const std::string& path, Metadata wanted, const client::Attributes& present,
+                 Rules rules)
+      : tree_(tree), path_(path), wanted_(std::move(wanted)), present_(present), rules_(rules) {
+    if (wanted_.attr.type == client::FileType::kSymlink) rules_.what.mode = false;
   }
-  return false;
-}
+
+  Status Write() {
+    const client::Attributes& attr = wanted_.attr;
+    if (rules_.what.times && (attr.mtime != present_.mtime || attr.atime != present_.atime))
+      CAIRN_RETURN_IF_ERROR(tree_.SetAttributes(path_, {.atime = attr.atime, .mtime = attr.mtime}));
+    if (rules_.what.owner) CAIRN_RETURN_IF_ERROR(WriteOwners());
+    if (rules_.what.mode || rules_.what.xattrs) CAIRN_RETURN_IF_ERROR(WriteXattrs());
+    if (!rules_.what.mode) return Status::Ok();
+    // With cp(1), a copy into a set-group-id directory stays shared unless its source brings such bits.
+    const uint32_t mode = attr.mode | (rules_.lenient && (attr.mode & 07000) == 0 ? DirectoryBits() : 0);
+    return changed_ || mode != present_.mode ? SetMode(tree_, path_, mode) : Status::Ok();
+  }
+
+ private:
+  uint32_t DirectoryBits() const {
+    return present_.type == client::FileType::kDirectory ? present_.mode & 07000 : 0;
+  }
+  bool Tolerates(const Status& status) const { return status.ok() || (rules_.lenient && IsRefusal(status)); }
+
+  // A new group, or one that loses its ACL entry, must not get the old group bits, even for a moment.
+  Status Narrow(uint32_t kept, uint32_t added = 0) {
+    changed_ = true;
+    const uint32_t mode = (present_.mode & (07700 | kept)) | added;
+    if (!rules_.what.mode || mode == present_.mode) return Status::Ok();
+    return SetMode(tree_, path_, present_.mode = mode);
+  }
+
+  Status WriteOwners() {
+    const client::SetAttributes owners = OwnersToSet(wanted_.attr, present_);
+    if (!owners.uid && !owners.gid) return Status::Ok();
+    CAIRN_RETURN_IF_ERROR(Narrow(rules_.lenient ? 0 : wanted_.attr.mode));
+    present_.mode = (present_.mode & 0777) | DirectoryBits();
+    Status status = tree_.SetAttributes(path_, owners);
+    if (status.ok() || !Tolerates(status)) return status;
+    wanted_.attr.mode &= 0777;
+    if (owners.uid && owners.gid && wanted_.attr.type != client::FileType::kSymlink)
+      status = tree_.SetAttributes(path_, {.gid = owners.gid});
+    return Tolerates(status) ? Status::Ok() : status;
+  }
+
+  Status WriteXattrs() {
+    CAIRN_ASSIGN_OR_RETURN(const XattrMap present, tree_.Xattrs(path_, false, rules_.removes));
+    if (present == wanted_.xattrs) return Status::Ok();
+    CAIRN_RETURN_IF_ERROR(Narrow(wanted_.attr.mode, RunsAsRoot() ? 0 : S_IWUSR));
+    const auto covered = [&](const std::string& name) { return rules_.what.mode || !IsAclName(name); };
+    for (const auto& [name, value] : present) {
+      // Also an inherited ACL: the final mode would put its entries into effect.
+      if (covered(name) && !wanted_.xattrs.contains(name))
+        CAIRN_RETURN_IF_ERROR(tree_.RemoveXattr(path_, name));
+    }
+    // Backwards, so that `user.` is set before an ACL can forbid that.
+    for (auto it = wanted_.xattrs.rbegin(); it != wanted_.xattrs.rend(); ++it) {
+      const auto& [name, value] = *it;
+      Status status = covered(name) ? tree_.SetXattr(path_, name, value) : Status::Ok();
+      if (!Tolerates(status)) return status;
+      // Without its ACL, the mask would become the group's rights.
+      if (!status.ok() && name == kAccessAclName)
+        wanted_.attr.mode &= 07707U | static_cast<uint8_t>(value[AclRightsAt(value, ACL_GROUP_OBJ)]) << 3;
+    }
+    return Status::Ok();
+  }
+
+  Tree& tree_;
+  const std::string& path_;
+  Metadata wanted_;
+  client::Attributes present_;
+  Rules rules_;
+  bool changed_ = false;  // perhaps the mode too
+};
 
 }  // namespace
 
 Status SetMode(Tree& tree, const std::string& path, uint32_t mode) {
-  client::SetAttributes change;
-  change.mode = mode;
-  return tree.SetAttributes(path, change);
+  return tree.SetAttributes(path, {.mode = mode});
 }
 
-// A new owner clears capabilities and set-id bits, and the mode may forbid setting attributes: hence the
-// order.
 Status PreserveMetadata(Tree& from, const std::string& source, const client::Attributes& attr, Tree& to,
                         const std::string& copy, Preserve what) {
-  client::SetAttributes times;
-  times.atime = attr.atime;
-  times.mtime = attr.mtime;
-  if (what.times) CAIRN_RETURN_IF_ERROR(to.SetAttributes(copy, times));
-  CAIRN_ASSIGN_OR_RETURN(const bool has_owners, PreserveOwners(to, copy, attr, what));
-  const bool is_link = attr.type == client::FileType::kSymlink;
-  if (is_link) what.mode = false;
-  if (!what.mode && !what.xattrs) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const XattrMap xattrs, from.Xattrs(source, !is_link));
-  for (const auto& [name, value] : xattrs) {
-    if (!what.xattrs || IsAclName(name)) continue;
-    const Status status = to.SetXattr(copy, name, value);
-    if (!status.ok() && !IsRefusal(status) && name.starts_with("user.")) return status;
-  }
-  if (!what.mode) return Status::Ok();
-  if (const Status acls = SetAcls(to, copy, xattrs); !acls.ok() && !IsRefusal(acls)) return acls;
-  if (has_owners && (attr.mode & 07000) != 0) return SetMode(to, copy, attr.mode);
+  if (!what.any_metadata()) return Status::Ok();
+  Result<Metadata> wanted = Metadata{attr};
+  if (what.xattrs) wanted = ReadMetadata(from, source, attr, [](const std::string&) { return true; });
+  // A directory that may not be read has been reported, and still gets the rest.
+  const bool closed = wanted.code() == StatusCode::kAccessDenied && attr.type == client::FileType::kDirectory;
+  const Status unread = wanted.status();
+  if (what.xattrs ? closed : what.mode) wanted = ReadMetadata(from, source, attr, IsAclName);
+  CAIRN_RETURN_IF_ERROR(wanted.status());
   CAIRN_ASSIGN_OR_RETURN(const Info present, to.Stat(copy, false));
-  return SetMode(to, copy, (attr.mode & 0777) | KeptSpecialBits(present.attr));
+  CAIRN_RETURN_IF_ERROR(MetadataWriter(to, copy, *std::move(wanted), present.attr,
+                                       {.what = what, .lenient = true, .removes = IsAclName})
+                            .Write());
+  return unread;
 }
 
 Status ImitateMetadata(Tree& tree, const std::string& original, const std::string& replacement) {
   CAIRN_ASSIGN_OR_RETURN(const Info old, tree.Stat(original, false));
   // The file system decides which set-id bits survive a write, and hides the attributes of an unreadable
   // file.
-  if (geteuid() != 0 && (old.attr.mode & (S_ISUID | S_ISGID | S_IRUSR)) != S_IRUSR)
+  if (!RunsAsRoot() && (old.attr.mode & (S_ISUID | S_ISGID | S_IRUSR)) != S_IRUSR)
     return {StatusCode::kNotPermitted, tree.Name(original) + ": its attributes cannot be reproduced"};
+  CAIRN_ASSIGN_OR_RETURN(Metadata wanted, ReadMetadata(tree, original, old.attr, OutlivesWrite));
   CAIRN_ASSIGN_OR_RETURN(const Info fresh, tree.Stat(replacement, false));
-  if (!SameOwners(old.attr, fresh.attr))
-    CAIRN_RETURN_IF_ERROR(SetOwners(tree, replacement, old.attr.uid, old.attr.gid));
-  CAIRN_ASSIGN_OR_RETURN(const XattrMap xattrs, tree.Xattrs(original, false));
-  for (const auto& [name, value] : xattrs) {
-    if (!IsAclName(name) && !EndsWithWrite(name))
-      CAIRN_RETURN_IF_ERROR(tree.SetXattr(replacement, name, value));
-  }
-  CAIRN_RETURN_IF_ERROR(SetAcls(tree, replacement, xattrs));
-  return SetMode(tree, replacement, old.attr.mode);
+  const Preserve what{.mode = true, .owner = true, .xattrs = true};
+  return MetadataWriter(tree, replacement, std::move(wanted), fresh.attr,
+                        {.what = what, .removes = IsAclName})
+      .Write();
+}
+
+Result<bool> MetadataDiffers(Tree& from, Tree& to, const CopyTask& task, const client::Attributes& present) {
+  CAIRN_ASSIGN_OR_RETURN(const Metadata wanted, WantedByRsync(from, task, present));
+  const client::Attributes& attr = wanted.attr;
+  if (attr.uid != present.uid || attr.gid != present.gid || attr.mtime != present.mtime ||
+      (attr.mode != present.mode && attr.type != client::FileType::kSymlink))
+    return true;
+  CAIRN_ASSIGN_OR_RETURN(const XattrMap of_copy, to.Xattrs(task.destination, false, RsyncCopies));
+  return wanted.xattrs != of_copy;
+}
+
+Status EqualizeMetadata(Tree& from, Tree& to, const CopyTask& task) {
+  CAIRN_ASSIGN_OR_RETURN(const Info present, to.Stat(task.destination, false));
+  CAIRN_ASSIGN_OR_RETURN(Metadata wanted, WantedByRsync(from, task, present.attr));
+  return MetadataWriter(to, task.destination, std::move(wanted), present.attr,
+                        {.what = kPreserveAll, .removes = RsyncCopies})
+      .Write();
 }
 
 }  // namespace cairn::cli

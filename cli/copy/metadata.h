@@ -1,4 +1,5 @@
-// Gives a copy its owner, mode, times, ACLs and extended attributes.
+// Gives a copy its owner, mode, times, ACLs and extended attributes. One writer serves all commands, and
+// changes nothing before the source's have been read.
 //
 // Thread-safety: no state.
 #pragma once
@@ -6,8 +7,7 @@
 #include <cstdint>
 #include <string>
 
-#include "cli/copy/options.h"
-#include "cli/copy/tree.h"
+#include "cli/copy/destination.h"
 
 namespace cairn::cli {
 
@@ -20,5 +20,10 @@ Status PreserveMetadata(Tree& from, const std::string& source, const client::Att
 
 // Makes `replacement` look as `original` would after it was written to. Fails if this user cannot do that.
 Status ImitateMetadata(Tree& tree, const std::string& original, const std::string& replacement);
+
+// What rsync does: only root copies owners, and others copy only their own groups and the attributes in
+// `user.`. `present` describes the task's destination, which has the type of its source.
+Result<bool> MetadataDiffers(Tree& from, Tree& to, const CopyTask& task, const client::Attributes& present);
+Status EqualizeMetadata(Tree& from, Tree& to, const CopyTask& task);
 
 }  // namespace cairn::cli

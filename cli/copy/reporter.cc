@@ -19,14 +19,22 @@ void CopyReporter::Report(const Status& status, Tree& from, Tree& to) {
   const auto lacks_master = [&](Tree& tree) {
     return tree.IsCluster() && is_outage(tree.FreeBytes("/").status());
   };
-  const bool lasting = gave_up_ || (status.code() == StatusCode::kNoQuorum && to.IsCluster()) ||
-                       lacks_master(to) || lacks_master(from);
+  constexpr int kOutagesWithoutAnyData = 64;  // as behind a firewall, of which the master knows nothing
+  const bool unreachable = ++outages_ > kOutagesWithoutAnyData && progress_.bytes() == 0;
+  const bool lasting =
+      gave_up_ || unreachable || from.AllChunkserversAreDown() || to.AllChunkserversAreDown() ||
+      (status.code() == StatusCode::kNoQuorum && to.IsCluster()) || lacks_master(to) || lacks_master(from);
   if (!lasting) return Report(status);
   if (!gave_up_.exchange(true)) Report({status.code(), status.message() + "; nothing more is tried"});
 }
 
 void CopyReporter::Warn(const std::string& message) {
   progress_.Interject([&] { PrintMessage(*context_.err, command_, message); });
+}
+
+void CopyReporter::WarnUnlinked(const Tree& tree, const std::string& path, const std::string& first) {
+  Warn(tree.Name(path) + ": copied instead of linked, since " + tree.Name(first) +
+       " is in another volume or file system");
 }
 
 void CopyReporter::List(const std::string& source, const std::string& destination) {

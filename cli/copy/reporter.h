@@ -23,12 +23,15 @@ class CopyReporter {
   // Also by a signal.
   bool stopped() const { return gave_up_ || Interrupted(); }
   void Warn(const std::string& message);
+  // Of a hard link that had to become a file of its own.
+  void WarnUnlinked(const Tree& tree, const std::string& path, const std::string& first);
   void List(const std::string& source, const std::string& destination);
 
  private:
   Context& context_;
   Progress& progress_;
   const char* const command_;
+  std::atomic<int> outages_{0};
   std::atomic<bool> gave_up_{false};
 };
 

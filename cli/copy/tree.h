@@ -23,6 +23,16 @@ struct Info {
   uint64_t device = 0;  // with attr.inode: identifies a file, the same through a mount of its cluster
 };
 
+// If it could not be examined, `info` has at most its type.
+struct Listed {
+  const std::string& name;
+  Info info;
+  Status status;
+};
+
+using FileKey = std::pair<uint64_t, InodeId>;
+inline FileKey KeyOf(const Info& info) { return {info.device, info.attr.inode}; }
+inline bool IsDirectoryInfo(const Info& info) { return info.attr.type == client::FileType::kDirectory; }
 inline bool SameFile(const Info& a, const Info& b) { return a.device == b.device && a.attr.inode == b.attr.inode; }
 
 // The operation is not allowed or not possible on this file, as opposed to having failed.
@@ -33,6 +43,7 @@ inline bool IsRefusal(const Status& status) {
 }
 
 using XattrMap = std::map<std::string, std::string>;
+using XattrFilter = bool (*)(const std::string& name);
 
 // Info.device of the files of a cluster: no device of this machine has such a number.
 constexpr uint64_t kClusterDevice = 1ull << 63;
@@ -82,8 +93,7 @@ class Tree {
  public:
   virtual ~Tree() = default;
   virtual Result<Info> Stat(const std::string& path, bool follow) = 0;
-  virtual Status ForEach(const std::string& directory,
-                         const std::function<Status(const std::string& name, const Info&)>& visit) = 0;
+  virtual Status ForEach(const std::string& directory, const std::function<Status(const Listed&)>& visit) = 0;
   // At most about `limit`. It disturbs no writer of the files.
   virtual Status ForEachName(const std::string& directory, size_t limit, const std::function<void(const std::string&)>& visit) = 0;
   virtual Result<std::string> ReadLink(const std::string& path) = 0;
@@ -95,11 +105,14 @@ class Tree {
   virtual Status CheckWritable(const std::string& path) = 0;
   virtual Result<uint64_t> FreeBytes(const std::string& path) = 0;
   virtual bool IsCluster() const = 0;
+  virtual bool AllChunkserversAreDown() { return false; }
   // A copy that may have begun earlier: what is there is kept. It belongs to one of `owners` and has no other name (else kNotPermitted),
   // and no other copy gets it until the Writer is destroyed (kBusy). `mode`: when it is new, or forbids to write it.
   virtual Result<std::unique_ptr<Writer>> OpenPart(const std::string& path, uint32_t mode, const std::set<uint32_t>& owners) = 0;
   // Everything copied so far is on disk. (After Close it may be in memory alone, in a cluster in that of a write quorum.)
   virtual Status Sync(const std::string& destination) = 0;
+  // The same for one name with its content, whoever wrote that. Unlike Sync, it passes over no server or file system.
+  virtual Status SyncEntry(const std::string& path) = 0;
   virtual Status Rename(const std::string& from, const std::string& to, IfExists if_exists) = 0;
   virtual Status Remove(const std::string& path) = 0;
   virtual Status RemoveDirectory(const std::string& path) = 0;
@@ -109,7 +122,8 @@ class Tree {
   virtual Status MakeNode(const std::string& path, client::FileType type, uint32_t mode, uint64_t rdev) = 0;
   // Owner, mode, or both times. A symbolic link is not followed, and must not be given a mode.
   virtual Status SetAttributes(const std::string& path, const client::SetAttributes& change) = 0;
-  virtual Result<XattrMap> Xattrs(const std::string& path, bool follow) = 0;
+  // Fails if one of them cannot be read.
+  virtual Result<XattrMap> Xattrs(const std::string& path, bool follow, XattrFilter wanted) = 0;
   virtual Status SetXattr(const std::string& path, const std::string& name, const std::string& value) = 0;
   virtual Status RemoveXattr(const std::string& path, const std::string& name) = 0;
   // For messages: "cairn:" + path, or the path.

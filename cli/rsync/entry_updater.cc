@@ -1,8 +1,18 @@
 #include "cli/rsync/entry_updater.h"
 
-#include "cli/rsync/exact_metadata.h"
+#include "client/thread_credentials.h"
+#include "common/capabilities.h"
 
 namespace cairn::cli {
+namespace {
+
+bool IsForbiddenDevice(const client::Attributes& attr) {
+  const bool whiteout = attr.type == client::FileType::kCharDevice && attr.rdev == 0;
+  return (attr.type == client::FileType::kCharDevice || attr.type == client::FileType::kBlockDevice) &&
+         !whiteout && geteuid() != 0 && (client::OwnCapabilities().value_or(0) & kCapMknod) == 0;
+}
+
+}  // namespace
 
 EntryUpdater::Linked& EntryUpdater::LinksOf(const Info& source) {
   const MutexLock lock(mu_);
@@ -15,32 +25,82 @@ bool EntryUpdater::Claim(const Info& present) {
   return claimed_.insert(KeyOf(present)).second;
 }
 
-Result<EntryChange> EntryUpdater::Update(const CopyTask& task, const std::optional<Info>& present) {
-  if (task.info.attr.nlink <= 1) return UpdateAlone(task, present);
-  Linked& first = LinksOf(task.info);
-  const MutexLock lock(first.mu);
-  if (first.path.empty()) {
-    CAIRN_ASSIGN_OR_RETURN(const EntryChange change, UpdateAlone(task, present));
-    first.path = task.destination;
-    if (present && (change == EntryChange::kNone || change == EntryChange::kAttributes))
-      first.key = KeyOf(*present);
-    return change;
-  }
-  if (present && KeyOf(*present) == first.key) return EntryChange::kNone;
-  const auto link = [this, target = first.path](const std::string& path) {
-    return to_.MakeLink(target, path);
-  };
-  if (!options_.dry_run)
-    CAIRN_RETURN_IF_ERROR(present ? ReplaceName(to_, task.destination, link) : link(task.destination));
-  return present ? EntryChange::kLink : EntryChange::kNew;
+bool EntryUpdater::Skips(const RsyncItem& item) const {
+  const client::Attributes& wanted = item.sources.front().info.attr;
+  if (IsForbiddenDevice(wanted)) return true;
+  if (!item.present) return run_.options.only_existing;
+  const client::Attributes& present = item.present->attr;
+  return run_.options.ignore_existing || (run_.options.update && wanted.type == client::FileType::kRegular &&
+                                          present.type == wanted.type && present.mtime > wanted.mtime);
 }
 
-Result<EntryChange> EntryUpdater::UpdateAlone(const CopyTask& task, const std::optional<Info>& present) {
+Status EntryUpdater::Update(const RsyncItem& item) {
+  CopyTask task = item.Task(run_.options);
+  const bool dry_run = run_.options.copy.dry_run;
+  run_.meters.progress->AddFile();
+  if (task.info.attr.type == client::FileType::kRegular) run_.total_bytes += task.info.attr.size;
+  if (IsForbiddenDevice(task.info.attr))
+    run_.reporter.Warn(run_.from.Name(task.source) + ": left out, only root makes devices");
+  if (Skips(item)) return Status::Ok();
+  if (item.present && SameFile(*item.present, task.info) && run_.operands.contains(KeyOf(task.info)))
+    return {StatusCode::kInvalidArgument,
+            run_.from.Name(task.source) + " and " + run_.to.Name(task.destination) + " are the same file"};
+  const bool was_directory = item.present && IsDirectoryInfo(*item.present);
+  if (was_directory && !dry_run)
+    CAIRN_RETURN_IF_ERROR(run_.to.RemoveDirectory(task.destination)
+                              .WithContext("only --delete replaces a directory with contents"));
+  const std::optional<Info> present = was_directory ? std::nullopt : item.present;
+  const auto change = task.info.attr.nlink > 1 ? UpdateLinked(task, present) : UpdateAlone(task, present);
+  if (change.code() == StatusCode::kNotFound &&
+      run_.from.Stat(task.source, false).code() == StatusCode::kNotFound)
+    return {StatusCode::kFailedPrecondition, run_.from.Name(task.source) + ": vanished during the copy"};
+  CAIRN_RETURN_IF_ERROR(change.status());
+  if (*change != EntryChange::kNone) run_.changed(was_directory ? EntryChange::kType : *change, item.path);
+  return run_.options.removes_sources && !dry_run ? remover_.Add(task) : Status::Ok();
+}
+
+Result<EntryChange> EntryUpdater::UpdateLinked(CopyTask& task, const std::optional<Info>& present) {
+  const bool dry_run = run_.options.copy.dry_run;
+  const Result<Info> parent = run_.to.Stat(DirectoryPrefix(task.destination), true);
+  if (!dry_run) CAIRN_RETURN_IF_ERROR(parent.status());
+  const auto place =
+      parent.ok() ? std::pair(parent->device, parent->attr.volume) : std::pair<uint64_t, uint64_t>();
+  Linked& linked = LinksOf(task.info);
+  const MutexLock lock(linked.mu);
+  for (const Linked::Copy& first : linked.copies) {
+    if (first.place != place && place.first != 0 && first.place.first != 0) continue;
+    if (present && KeyOf(*present) == first.key) return EntryChange::kNone;
+    const auto link = [&](const std::string& path) { return run_.to.MakeLink(first.path, path); };
+    const Status made = dry_run   ? Status::Ok()
+                        : present ? ReplaceName(run_.to, task.destination, link)
+                                  : link(task.destination);
+    if (made.code() == StatusCode::kCrossDevice) continue;  // a mount does not show its volumes
+    CAIRN_RETURN_IF_ERROR(made);
+    return present ? EntryChange::kLink : EntryChange::kNew;
+  }
+  const FileKey listed = KeyOf(task.info);
+  CAIRN_ASSIGN_OR_RETURN(const EntryChange change, UpdateAlone(task, present));
+  if (KeyOf(task.info) != listed) return change;  // the name has another file by now
+  const bool stays = change == EntryChange::kNone || change == EntryChange::kAttributes;
+  if (!stays && !linked.copies.empty())
+    run_.reporter.WarnUnlinked(run_.to, task.destination, linked.copies.front().path);
+  linked.copies.push_back({task.destination, present && stays ? KeyOf(*present) : FileKey(), place});
+  return change;
+}
+
+Result<EntryChange> EntryUpdater::UpdateAlone(CopyTask& task, const std::optional<Info>& present) {
   CAIRN_ASSIGN_OR_RETURN(const EntryChange change,
                          present ? Compare(task, *present) : Result<EntryChange>(EntryChange::kNew));
-  if (change == EntryChange::kNone || options_.dry_run) return change;
-  if (change != EntryChange::kAttributes) CAIRN_RETURN_IF_ERROR(Replace(task));
-  CAIRN_RETURN_IF_ERROR(EqualizeMetadata(from_, to_, task));
+  if (change == EntryChange::kNone) return change;
+  const bool copies = change != EntryChange::kAttributes;
+  if (!run_.options.copy.dry_run) {
+    if (copies) CAIRN_RETURN_IF_ERROR(Replace(task));
+    CAIRN_RETURN_IF_ERROR(EqualizeMetadata(run_.from, run_.to, task));
+  }
+  if (copies && task.info.attr.type == client::FileType::kRegular) {
+    ++run_.copied_files;
+    run_.copied_bytes += task.info.attr.size;
+  }
   return change;
 }
 
@@ -49,57 +109,64 @@ Result<EntryChange> EntryUpdater::Compare(const CopyTask& task, const Info& pres
   CAIRN_ASSIGN_OR_RETURN(const bool same, SameContent(task, present.attr));
   if (!same) return EntryChange::kContent;
   if (!Claim(present)) return EntryChange::kLink;
-  CAIRN_ASSIGN_OR_RETURN(const bool differs, MetadataDiffers(from_, to_, task, present.attr));
+  CAIRN_ASSIGN_OR_RETURN(const bool differs, MetadataDiffers(run_.from, run_.to, task, present.attr));
   return differs ? EntryChange::kAttributes : EntryChange::kNone;
 }
 
 Result<bool> EntryUpdater::SameContent(const CopyTask& task, const client::Attributes& present) {
+  const RsyncOptions& options = run_.options;
   const client::Attributes& wanted = task.info.attr;
   if (wanted.type == client::FileType::kSymlink) {
-    CAIRN_ASSIGN_OR_RETURN(const std::string of_source, from_.ReadLink(task.source));
-    CAIRN_ASSIGN_OR_RETURN(const std::string of_copy, to_.ReadLink(task.destination));
+    CAIRN_ASSIGN_OR_RETURN(const std::string of_source, run_.from.ReadLink(task.source));
+    CAIRN_ASSIGN_OR_RETURN(const std::string of_copy, run_.to.ReadLink(task.destination));
     return of_source == of_copy;
   }
   if (wanted.type != client::FileType::kRegular) return wanted.rdev == present.rdev;
   if (wanted.size != present.size) return false;
-  // Some file systems and tools keep only whole seconds.
   // Whole seconds may come from a tool or a file system that keeps no more. Then only the content can tell.
   const bool rounded =
       wanted.mtime.seconds == present.mtime.seconds && wanted.mtime.nanos != 0 && present.mtime.nanos == 0;
-  if (!checksum_ && !rounded) return wanted.mtime == present.mtime;
-  bool identical = false;
-  const auto compare = [&]() -> Status {
-    CAIRN_ASSIGN_OR_RETURN(const auto source, from_.Open(task.source));
-    CAIRN_ASSIGN_OR_RETURN(const auto copy, to_.Open(task.destination));
-    CAIRN_ASSIGN_OR_RETURN(const Comparison compared, CompareContent(*source, *copy, meters_));
-    identical = compared.identical;
-    return Status::Ok();
-  };
-  CAIRN_RETURN_IF_ERROR(InTurn(task, compare));
-  return identical;
+  if (options.checksum || (rounded && !options.size_only)) return SameBytes(task);
+  if (!options.size_only && wanted.mtime != present.mtime) return false;
+  if (!options.removes_sources) return true;
+  CAIRN_ASSIGN_OR_RETURN(const bool same, SameBytes(task));
+  if (same) return true;
+  return Status(StatusCode::kFailedPrecondition,
+                run_.from.Name(task.source) + " is kept: " + run_.to.Name(task.destination) +
+                    " looks up to date, but has other content; --checksum replaces it");
 }
 
-Status EntryUpdater::InTurn(const CopyTask& task, const std::function<Status()>& work) {
-  if (task.info.attr.size <= 256 << 10) return work();
-  {
-    const MutexLock lock(mu_);
-    while (large_ == options_.jobs) large_ended_.Wait(mu_);
-    ++large_;
+Result<bool> EntryUpdater::SameBytes(const CopyTask& task) {
+  const FileCopier::Turn turn(files_, task);
+  if (run_.reporter.stopped()) return Status(StatusCode::kInterrupted, "interrupted");
+  CAIRN_ASSIGN_OR_RETURN(const auto source, run_.from.Open(task.source));
+  const auto copy = run_.to.Open(task.destination);
+  Status unread = copy.status();
+  if (copy.ok()) {
+    const Result<Comparison> compared = CompareContent(*source, **copy, run_.meters, &unread);
+    if (compared.ok()) return compared->identical;
+    if (unread.ok()) return compared.status();
   }
-  Status status = reporter_.stopped() ? Status(StatusCode::kInterrupted, "interrupted") : work();
-  const MutexLock lock(mu_);
-  --large_;
-  large_ended_.NotifyOne();
-  return status;
+  if (!run_.options.checksum || run_.options.copy.dry_run || unread.code() == StatusCode::kInterrupted)
+    return unread;
+  run_.reporter.Warn("replacing a copy that cannot be read: " + unread.message());
+  return false;
 }
 
-Status EntryUpdater::Replace(const CopyTask& task) {
-  const client::Attributes& attr = task.info.attr;
-  if (attr.type == client::FileType::kRegular) return InTurn(task, [&] { return files_.Replace(task); });
-  return ReplaceName(to_, task.destination, [&](const std::string& path) -> Status {
-    if (attr.type != client::FileType::kSymlink) return to_.MakeNode(path, attr.type, 0600, attr.rdev);
-    CAIRN_ASSIGN_OR_RETURN(const std::string target, from_.ReadLink(task.source));
-    return to_.MakeSymlink(path, target);
+Status EntryUpdater::Replace(CopyTask& task) {
+  client::Attributes& attr = task.info.attr;
+  if (attr.type == client::FileType::kRegular) {
+    const FileCopier::Turn turn(files_, task);
+    if (run_.reporter.stopped()) return {StatusCode::kInterrupted, "interrupted"};
+    return files_.Replace(task, [&](client::Attributes& opened) {
+      run_.options.Adjust(opened);
+      attr = opened;
+    });
+  }
+  return ReplaceName(run_.to, task.destination, [&](const std::string& path) -> Status {
+    if (attr.type != client::FileType::kSymlink) return run_.to.MakeNode(path, attr.type, 0600, attr.rdev);
+    CAIRN_ASSIGN_OR_RETURN(const std::string target, run_.from.ReadLink(task.source));
+    return run_.to.MakeSymlink(path, target);
   });
 }
 

@@ -7,57 +7,48 @@
 #include <map>
 
 #include "cli/copy/file_copier.h"
+#include "cli/rsync/source_remover.h"
+#include "cli/rsync/sources.h"
 
 namespace cairn::cli {
 
-enum class EntryChange : uint8_t { kNone, kNew, kType, kContent, kLink, kAttributes, kDelete };
-
 class EntryUpdater {
  public:
-  // `checksum`: files of one size are compared by their bytes instead of their times.
-  EntryUpdater(const CopyOptions& options, bool checksum, Tree& from, Tree& to, Meters meters,
-               CopyReporter& reporter)
-      : options_(options),
-        checksum_(checksum),
-        from_(from),
-        to_(to),
-        meters_(meters),
-        reporter_(reporter),
-        files_(options, from, to, meters, reporter) {}
+  EntryUpdater(RsyncRun& run, SourceRemover& remover)
+      : run_(run), remover_(remover), files_(run.options.copy, run.from, run.to, run.meters, run.reporter) {}
 
-  // `present` is what has the name, and no directory.
-  Result<EntryChange> Update(const CopyTask& task, const std::optional<Info>& present);
+  // By -u, --existing or --ignore-existing, or because this user cannot make devices.
+  bool Skips(const RsyncItem& item) const;
+  // A directory in its place must be empty.
+  Status Update(const RsyncItem& item);
 
  private:
-  using FileKey = std::pair<uint64_t, InodeId>;
-  // The first copy of a file with several names.
+  // The first copy of a file with several names, in each volume or file system of the destination.
   struct Linked {
+    struct Copy {
+      std::string path;
+      FileKey key;  // zero for a new file
+      std::pair<uint64_t, uint64_t> place;
+    };
     Mutex mu;
-    std::string path CAIRN_GUARDED_BY(mu);
-    FileKey key CAIRN_GUARDED_BY(mu);
+    std::vector<Copy> copies CAIRN_GUARDED_BY(mu);
   };
 
-  static FileKey KeyOf(const Info& info) { return {info.device, info.attr.inode}; }
   Linked& LinksOf(const Info& source);
   // False if another source has that copy, through a hard link that the source has lost.
   bool Claim(const Info& present);
-  Result<EntryChange> UpdateAlone(const CopyTask& task, const std::optional<Info>& present);
+  // These three leave in `task` what was copied, which may be newer than what was listed.
+  Result<EntryChange> UpdateLinked(CopyTask& task, const std::optional<Info>& present);
+  Result<EntryChange> UpdateAlone(CopyTask& task, const std::optional<Info>& present);
+  Status Replace(CopyTask& task);
   Result<EntryChange> Compare(const CopyTask& task, const Info& present);
   Result<bool> SameContent(const CopyTask& task, const client::Attributes& present);
-  Status Replace(const CopyTask& task);
-  // Bounds the buffers in use.
-  Status InTurn(const CopyTask& task, const std::function<Status()>& work);
+  Result<bool> SameBytes(const CopyTask& task);
 
-  const CopyOptions& options_;
-  const bool checksum_;
-  Tree& from_;
-  Tree& to_;
-  const Meters meters_;
-  const CopyReporter& reporter_;
+  RsyncRun& run_;
+  SourceRemover& remover_;
   FileCopier files_;
   Mutex mu_;
-  CondVar large_ended_;
-  int large_ CAIRN_GUARDED_BY(mu_) = 0;
   std::map<FileKey, Linked> links_ CAIRN_GUARDED_BY(mu_);
   std::set<FileKey> claimed_ CAIRN_GUARDED_BY(mu_);
 };

@@ -6,7 +6,6 @@
 #include <functional>
 
 namespace cairn::cli {
-namespace {
 
 std::string_view TakeUntil(std::string_view* text, char separator) {
   const std::string_view part = text->substr(0, text->find(separator));
@@ -29,6 +28,8 @@ Status ForEachListed(std::string_view text, char separator,
   return Status::Ok();
 }
 
+namespace {
+
 // Of the "[...]" that the pattern starts with; 0: it does not end.
 size_t LengthOfSet(std::string_view pattern) {
   const size_t first = pattern.starts_with("[!") || pattern.starts_with("[^") ? 2 : 1;
@@ -44,7 +45,6 @@ size_t LengthOfSet(std::string_view pattern) {
 }  // namespace
 
 Result<std::vector<PathFilter::Step>> PathFilter::StepsOf(std::string_view pattern) {
-  const bool escapes = pattern.find_first_of("*?[") != std::string_view::npos;
   std::vector<Step> steps;
   for (size_t length = 1; !pattern.empty(); pattern.remove_prefix(length), length = 1) {
     Step& step = steps.emplace_back();
@@ -61,7 +61,7 @@ Result<std::vector<PathFilter::Step>> PathFilter::StepsOf(std::string_view patte
         step.bytes[byte] =
             byte != '/' && fnmatch(set.c_str(), std::string(1, static_cast<char>(byte)).c_str(), 0) == 0;
     } else {
-      if (escapes && pattern[0] == '\\' && pattern.size() > 1) length = 2;
+      if (pattern[0] == '\\' && pattern.size() > 1) length = 2;
       step.bytes.set(static_cast<uint8_t>(pattern[length - 1]));
     }
   }
@@ -69,18 +69,27 @@ Result<std::vector<PathFilter::Step>> PathFilter::StepsOf(std::string_view patte
 }
 
 Status PathFilter::Add(std::string_view pattern, bool include) {
-  if (pattern == "!") rules_.clear();
+  if (pattern == "!") *this = {};
   if (pattern == "!" || pattern.empty()) return Status::Ok();
   Rule rule{.include = include};
   if (pattern.starts_with("+ ") || pattern.starts_with("- ")) {
     rule.include = pattern[0] == '+';
     pattern.remove_prefix(2);
   }
+  if (pattern.ends_with(' ') || pattern.ends_with('\t')) padded_.emplace_back(pattern);
   rule.only_directories = pattern.ends_with('/');
   if (rule.only_directories) pattern.remove_suffix(1);
   rule.with_directory = pattern.ends_with("***");
   rule.anchored = pattern.starts_with('/') || pattern.starts_with("**");
-  CAIRN_ASSIGN_OR_RETURN(rule.steps, StepsOf((rule.anchored ? "" : "/") + std::string(pattern)));
+  const std::string rooted = (rule.anchored ? "" : "/") + std::string(pattern);
+  rule.tail = rooted;
+  if (rooted.find_first_of("*?[") != std::string::npos) {
+    CAIRN_ASSIGN_OR_RETURN(rule.steps, StepsOf(rooted));
+    rule.head = rooted.substr(0, rooted.find_first_of("*?[\\"));
+    rule.tail = rooted.substr(rooted.find_last_of("*?[]\\") + 1);
+  }
+  const size_t slash = rule.tail.rfind('/');
+  (slash == std::string::npos ? others_ : by_name_[rule.tail.substr(slash + 1)]).push_back(rules_.size());
   rules_.push_back(std::move(rule));
   return Status::Ok();
 }
@@ -93,7 +102,9 @@ Status PathFilter::AddLines(std::string_view text, bool include) {
 
 // Follows all ways through the pattern at once, so no pattern takes exponential time.
 bool PathFilter::Rule::Matches(std::string_view path) const {
-  if (!steps.back().repeats && !steps.back().bytes[static_cast<uint8_t>(path.back())]) return false;
+  if (!path.ends_with(tail)) return false;
+  if (steps.empty()) return !anchored || path.size() == tail.size();
+  if (anchored ? !path.starts_with(head) : path.find(head) == std::string_view::npos) return false;
   std::vector<uint8_t> reached(steps.size() + 1);
   for (size_t at = 0;; ++at) {
     if (at == 0 || !anchored) reached[0] = 1;
@@ -109,35 +120,23 @@ bool PathFilter::Rule::Matches(std::string_view path) const {
 }
 
 bool PathFilter::Excludes(std::string_view path, bool is_directory) const {
-  const std::string rooted = "/" + std::string(path);
-  for (const Rule& rule : rules_) {
-    if (rule.only_directories && !is_directory) continue;
-    if (rule.Matches(rooted) || (rule.with_directory && is_directory && rule.Matches(rooted + "/")))
-      return !rule.include;
-  }
-  return false;
-}
-
-Result<PathList> PathList::Parse(std::string_view text, char separator, bool recursive) {
-  PathList top;
-  const auto add = [&](std::string_view path) -> Status {
-    const bool entries = path.ends_with('/') || path.ends_with("/.") || path == ".";
-    if (const size_t dot = path.find("/./");
-        dot != std::string_view::npos && dot > path.find_first_not_of("./"))
-      return {StatusCode::kInvalidArgument,
-              "rsync's '/./' is not supported; make what is before it the source"};
-    PathList* at = &top;
-    while (!path.empty()) {
-      const std::string_view name = TakeUntil(&path, '/');
-      if (name == "..") return {StatusCode::kInvalidArgument, "it has a '..'; list paths below the source"};
-      if (!name.empty() && name != ".") at = &at->listed[std::string(name)];
-      at->followed |= entries || !path.empty();
+  if (rules_.empty()) return false;
+  const std::string slashed = "/" + std::string(path) + "/";
+  const std::string_view rooted(slashed.data(), slashed.size() - 1);
+  size_t first = rules_.size();
+  const auto search = [&](const std::vector<size_t>& numbers) {
+    for (const size_t number : numbers) {
+      if (number > first) return;
+      const Rule& rule = rules_[number];
+      if (rule.only_directories && !is_directory) continue;
+      if (rule.Matches(rooted) || (rule.with_directory && is_directory && rule.Matches(slashed)))
+        first = number;
     }
-    if (entries || recursive) at->contents = recursive ? Contents::kEverything : Contents::kEntries;
-    return Status::Ok();
   };
-  CAIRN_RETURN_IF_ERROR(ForEachListed(text, separator, add));
-  return top;
+  const auto named = by_name_.find(std::string(rooted.substr(rooted.rfind('/') + 1)));
+  if (named != by_name_.end()) search(named->second);
+  search(others_);
+  return first < rules_.size() && !rules_[first].include;
 }
 
 }  // namespace cairn::cli

@@ -1,11 +1,12 @@
-// Which paths an incremental copy covers: rsync's --include and --exclude, and its --files-from.
+// Which paths an incremental copy covers: rsync's --include and --exclude.
 //
 // Thread-safety: constant once built.
 #pragma once
 
 #include <bitset>
-#include <map>
+#include <functional>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "common/status.h"
@@ -13,6 +14,12 @@
 namespace cairn::cli {
 
 inline constexpr size_t kLongestRsyncPath = 4096;
+
+// Takes the separator off too.
+std::string_view TakeUntil(std::string_view* text, char separator);
+// The entries of a list, without empty ones and comments. An error names the line.
+Status ForEachListed(std::string_view text, char separator,
+                     const std::function<Status(std::string_view)>& take);
 
 class PathFilter {
  public:
@@ -22,6 +29,8 @@ class PathFilter {
   Status AddLines(std::string_view text, bool include);
   // `path` starts at the top of the copy, without a slash. The first rule that matches decides.
   bool Excludes(std::string_view path, bool is_directory) const;
+  // The patterns that end in a space or tab, which is part of them.
+  const std::vector<std::string>& padded() const { return padded_; }
 
  private:
   struct Step {
@@ -31,7 +40,8 @@ class PathFilter {
   struct Rule {
     bool Matches(std::string_view path) const;
 
-    std::vector<Step> steps;
+    std::string head, tail;   // before the first wildcard, and after the last
+    std::vector<Step> steps;  // none without wildcards
     bool include = false;
     bool anchored = false;
     bool only_directories = false;
@@ -41,18 +51,10 @@ class PathFilter {
   static Result<std::vector<Step>> StepsOf(std::string_view pattern);
 
   std::vector<Rule> rules_;
-};
-
-// Paths as a tree.
-struct PathList {
-  enum class Contents : uint8_t { kListed, kEntries, kEverything };
-
-  // A final slash adds a directory's entries, and `recursive` all that is below it.
-  static Result<PathList> Parse(std::string_view text, char separator, bool recursive);
-
-  Contents contents = Contents::kListed;
-  bool followed = false;  // a slash comes after it, so a symbolic link stands for its directory
-  std::map<std::string, PathList> listed;
+  // Their numbers: by the last name, where that has no wildcard, and the rest.
+  std::unordered_map<std::string, std::vector<size_t>> by_name_;
+  std::vector<size_t> others_;
+  std::vector<std::string> padded_;
 };
 
 }  // namespace cairn::cli

@@ -1,22 +1,22 @@
 // Recreates a file or tree within one cluster as `cp -a` would, but shares chunks instead of copying them.
 //
-// The walk makes directories and collects the other entries in batches, which threads clone side by side.
-// Unlike Copier it stops at the first error, and remembers only hard links whose other names are to come.
+// Unlike Copier it stops at the first error, since a clone is whole or absent, and remembers only hard links
+// whose other names are to come.
 //
 // Thread-safety: Run once, from one thread.
 #pragma once
 
 #include <map>
 #include <string>
-#include <vector>
 
+#include "cli/copy/destination.h"
 #include "cli/copy/progress.h"
-#include "cli/copy/tree.h"
-#include "cli/files/walk.h"
+#include "cli/copy/tree_walk.h"
+#include "common/mutex.h"
 
 namespace cairn::cli {
 
-class TreeCloner final : private TreeVisitor {
+class TreeCloner {
  public:
   // Neither path ends with a slash.
   TreeCloner(Tree& tree, ClusterPath source, std::string destination, Progress& progress);
@@ -25,37 +25,29 @@ class TreeCloner final : private TreeVisitor {
   Status Run();
 
  private:
-  struct Item {
-    std::string source, destination;
-    client::Attributes attr;
-  };
   struct Linked {
     std::string first_clone;
     uint32_t names_left = 0;
   };
 
-  Result<bool> Enter(const Visited& at) override;
-  Status Leave(const Visited& at, const Status& listed) override;
-  Item ItemAt(const Visited& at) const;
-  void AddLeaf(Item item);
-  Status FinishFullBatch();
-  Status FinishBatch();
-  Status CloneLeaves() const;
-  Status CloneLeaf(const Item& item) const;
-  Status ShareChunks(const Item& item) const;
-  Status CopyMetadata(const Item& item) const;
+  Status Add(TreeWalk::Directory& parent, const CopyTask& task);
+  Status Fill(TreeWalk::Directory& directory, const CopyTask& task);
+  Status MakeLeaf(const CopyTask& task) const;
+  Status FinishLeaf(const CopyTask& task) const;
+  Status ShareChunks(const CopyTask& task) const;
+  Status CopyMetadata(const CopyTask& task) const;
+  void Fail(const Status& status);
+  Status Outcome();
 
   Tree& tree_;
   const ClusterPath source_;
   const std::string destination_;
   Progress& progress_;
+  // These two belong to the thread of Run.
   InodeId top_;  // the destination, if it is a directory
   std::map<InodeId, Linked> linked_;
-
-  // The batch, in the order in which it is done.
-  std::vector<Item> leaves_;
-  std::vector<Item> links_;        // `source` is the first clone
-  std::vector<Item> directories_;  // children first
+  Mutex mu_;
+  Status failure_ CAIRN_GUARDED_BY(mu_);
 };
 
 }  // namespace cairn::cli

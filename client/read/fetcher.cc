@@ -260,11 +260,12 @@ void Fetcher::Settle(const FetchRef& fetch) {
   }
   const std::vector<MemberProblem> problems = fetch->reader->Reportable();
   if (!problems.empty()) {
-    std::string text =
+    const std::string text =
         fmt::format("inode {}: chunk {} at {} has moved, or needs repair, on {}", ToString(inode_),
                     ToString(fetch->chunk), ToString(fetch->want), replication::DescribeProblems(problems));
-    if (text != last_warning_) CAIRN_LOG(Warning, "{}", text);
-    last_warning_ = std::move(text);
+    // Each read of a damaged chunk names other blocks.
+    const std::string subject = ToString(fetch->chunk) + " " + ToString(fetch->want);
+    if (std::exchange(last_warning_, subject) != subject) CAIRN_LOG(Warning, "{}", text);
     read_monitor_.Run([this, chunk = fetch->chunk, epoch = fetch->epoch, failures = ToFailures(problems)] {
       // Only a report: the master also finds out by itself, later.
       (void)master_.ChunkTrouble(inode_, chunk, epoch, failures, /*need_replacement=*/false);

@@ -9,7 +9,8 @@ cairn_test(store_fuzz_test SOURCES store_fuzz_test.cc DEPS cairn_store_testing)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-link")
   add_executable(cairn-fuzz
     coverage_fuzz.cc ${CMAKE_SOURCE_DIR}/master/replication/tail_format.cc ${CMAKE_SOURCE_DIR}/master/state/keys.cc
-    ${CMAKE_SOURCE_DIR}/cli/core/moment.cc ${CMAKE_SOURCE_DIR}/cli/rsync/path_filter.cc ${CMAKE_SOURCE_DIR}/cli/transactions/script.cc ${CMAKE_SOURCE_DIR}/client/transactions/file_version.cc
+    ${CMAKE_SOURCE_DIR}/cli/core/moment.cc ${CMAKE_SOURCE_DIR}/cli/rsync/mode_rules.cc ${CMAKE_SOURCE_DIR}/cli/rsync/path_filter.cc
+    ${CMAKE_SOURCE_DIR}/cli/rsync/path_list.cc ${CMAKE_SOURCE_DIR}/cli/transactions/script.cc ${CMAKE_SOURCE_DIR}/client/transactions/file_version.cc
     ${CMAKE_SOURCE_DIR}/master/seed/seed_page.cc ${CMAKE_SOURCE_DIR}/client/records/record_format.cc ${CMAKE_SOURCE_DIR}/client/records/time_marks.cc
     ${CMAKE_SOURCE_DIR}/chunkserver/store/chunk_entry.cc ${CMAKE_SOURCE_DIR}/chunkserver/store/record.cc
     ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc

@@ -24,7 +24,9 @@
 #include "cli/core/moment.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
+#include "cli/rsync/mode_rules.h"
 #include "cli/rsync/path_filter.h"
+#include "cli/rsync/path_list.h"
 #include "cli/transactions/script.h"
 #include "client/records/record_format.h"
 #include "client/records/time_marks.h"
@@ -215,6 +217,7 @@ auto ParsePastMoment(const std::string& text) { return cli::ParseMoment(text, 1'
 
 auto ParseRsyncLists(const std::string& text) {
   if (cli::PathFilter filter; filter.AddLines(text, false).ok()) filter.Excludes(text.substr(0, 100), text.size() % 2 == 0);
+  if (cli::ModeRules modes; modes.Add(text, 022).ok() && modes.Apply(0644, text.size() % 2 == 0) > 07777) std::abort();
   return cli::PathList::Parse(text, '\n', false);
 }
 

@@ -1,0 +1,45 @@
+"""A cluster for each file of tests, and places for each test's copies."""
+
+import os
+import subprocess
+
+import pytest
+from cluster import attempt, wait_until
+from history import MIB, History
+
+
+@pytest.fixture(scope="module")
+def site(namespaces, binaries, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
+    with History.started(folder, binaries, "--master-flag=--write-timeout-ms=3s") as made:
+        yield made
+
+
+class Copies:
+    def __init__(self, site, folder):
+        self.program = site.binaries / "cairn", "--dir", site.directory
+        self.source, self.expected, self.back = folder / "source", folder / "expected", folder / "back"
+        self.remote, self.mounted = f"cairn:/v/{folder.name}", site.top / folder.name
+        self.source.mkdir()
+
+    def make(self, *paths):
+        for path in paths:
+            (self.source / path).parent.mkdir(parents=True, exist_ok=True)
+            (self.source / path).write_text(path)
+
+    def rsync(self, *flags, code=0, command="rsync"):
+        result = attempt(*self.program, command, *flags, f"{self.source}/.", self.remote)
+        assert result.returncode == code, result.stderr
+        return result
+
+    def kill_midway(self, *command):
+        (self.source / "large").write_bytes(os.urandom(MIB))
+        slow = *self.program, *command, "--bwlimit=8", f"{self.source}/.", self.remote
+        with subprocess.Popen(slow) as copy:
+            assert wait_until(lambda: list(self.mounted.glob(".large.cairn-cp.*")))
+            copy.kill()
+
+
+@pytest.fixture
+def copies(site, tmp_path):
+    return Copies(site, tmp_path)

@@ -1,0 +1,210 @@
+"""The flags of `cairn rsync`, with the real rsync as the oracle, and the places where it is more careful."""
+
+import json
+import os
+import random
+import shutil
+import stat
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+from cluster import attempt, run, wait_until
+from history import MIB
+from random_trees import PATTERNS, SEEDS, below, change_tree, described
+
+USER = ["setpriv", "--reuid=1", "--regid=1", "--groups=7"]
+FLAGS = ["-u", "-x", "-R", "-L", "--ignore-existing", "--existing", "--size-only", "--delete", "--delete", "-c",
+         "--delete-excluded", "--remove-source-files", "--chown=2:7", "--chown=:7", "--chmod=D750,F640",
+         "--chmod=u+rwX,go-w", "--chmod=Dg+s,o=", "-vhP", "--stats", "-rlptgoD"]
+SOURCES = [["one/"], ["one/"], ["one"], ["one/", "two/"], ["two", "one/"], ["one/a", "two/b", "one/b"]]
+
+
+@pytest.fixture(scope="module")
+def public(site):
+    """A directory that an ordinary user can reach, with the program."""
+    with tempfile.TemporaryDirectory() as name:
+        os.chmod(name, 0o755)
+        shutil.copy(site.binaries / "cairn", name)
+        yield Path(name)
+
+
+def grow(top, dice, flags, user):
+    """Two sources, and an earlier copy that has drifted from the first."""
+    for name in ("one", "two"):
+        (top / name).mkdir(parents=True)
+        change_tree(top / name, dice)
+    run("cp", "-a", top / "one", top / "copy")
+    change_tree(top / "one", dice)
+    for path in below(top):
+        info = path.lstat()
+        if path.is_symlink():
+            if "-L" in flags and path.is_dir() and path.resolve() in path.parents:
+                path.unlink()  # rsync copies a loop 40 times
+        elif info.st_nlink > 1 and not path.is_dir() and top / "copy" in path.parents:
+            path.unlink()  # rsync keeps links that the source has lost
+        elif user:
+            path.chmod(info.st_mode & 0o777 | 0o700)
+    if user:
+        os.mknod(top / "one/device", stat.S_IFCHR | 0o666, os.makedev(1, 3))
+        run("chown", "-hR", "1:1", top)
+        if dice.random() < 0.5:
+            (top / "one/closed").mkdir(0o700)
+            (top / "one/secret").touch(0o600)
+
+
+def seen(top):
+    """Without the times that the run itself makes."""
+    return {name: (*entry[:4], min(entry[4], 10**18), *entry[5:]) for name, entry in described(top).items()}
+
+
+@pytest.mark.parametrize("direction", ["in", "across", "out"])
+@pytest.mark.parametrize("seed", SEEDS)
+def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
+    name = f"{direction}{seed}"
+    dice, user = random.Random(name), USER if seed % 2 else []
+    flags = dice.sample(FLAGS, 3) + [f"--exclude={each}" for each in dice.sample(PATTERNS, dice.randrange(2))]
+    if "--remove-source-files" in flags:  # with these, rsync removes only copies
+        flags = [flag for flag in flags if flag not in ("--size-only", "-L")]
+    sources = dice.choice(SOURCES)
+    theirs, local, mounted = public / f"{name}-rsync", public / name, site.top / name
+    grow(theirs, dice, flags, user)
+    for top in (local, mounted):
+        run("cp", "-a", theirs, top)
+    remote = f"cairn://{site.address('master')}/v/{name}"
+    origin, target = local if direction == "in" else remote, local if direction == "out" else remote
+    if any(flag.startswith("--delete") for flag in flags):
+        flags.append("--delete-after")
+    expected = attempt(*user, "rsync", "-aHAX", "--numeric-ids", "--no-inc-recursive", *flags,
+                       *(f"{theirs}/./{each}" for each in sources), theirs / "copy")
+    found = attempt(*user, "env", "-i", public / "cairn", "rsync", *flags,
+                    *(f"{origin}/./{each}" for each in sources), f"{target}/copy")
+    print(user, flags, sources, expected.stderr, found.stderr, sep="\n")
+    assert seen((local if target == local else mounted) / "copy") == seen(theirs / "copy")
+    for part in ("one", "two"):
+        assert seen((local if origin == local else mounted) / part).keys() == seen(theirs / part).keys()
+    assert (found.returncode == 0) == (expected.returncode == 0)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_filters_judge_listed_names_as_those_of_rsync_do(copies, seed):
+    dice = random.Random(seed)
+    copies.make(*(f"{folder}/{name}" for folder in (".", "a", "b/a", "a/b/b/a") for name in ("c.o", "d e")))
+    for _ in range(8):
+        copies.back.write_text("\n".join(dice.sample(sorted(described(copies.source)), 4)))
+        flags = [f"--{dice.choice(['in', 'ex', 'ex'])}clude={each}" for each in dice.sample(PATTERNS, 3)]
+        flags += [dice.choice(["-a", "-ar"]), "-n", "--files-from", copies.back]
+        theirs = run("rsync", "--out-format=%n", *flags, copies.source, copies.expected).splitlines()
+        ours = {json.loads(line)["path"] for line in copies.rsync("--json", *flags).stdout.splitlines()}
+        assert ours == {name for name in theirs if "created" not in name}, (flags, copies.back.read_text())
+
+
+def test_modes_change_as_with_rsync(copies):
+    dice = random.Random(1)
+    copies.make("a/x", "b/y", "z")
+    for _ in range(25):
+        for path in below(copies.source):
+            path.chmod(dice.randrange(0o10000))
+        rules = [dice.choice(["", "D", "F"]) + dice.choice(["", "u", "go", "a", "ug"]) + dice.choice("+-=")
+                 + "".join(dice.sample("rwxXst", dice.randrange(4))) for _ in range(2)]
+        flag = "--chmod=" + ",".join(rules)
+        run("rsync", "-a", flag, f"{copies.source}/", copies.expected)
+        copies.rsync(flag)
+        assert seen(copies.mounted) == seen(copies.expected), flag
+
+
+def test_mount_points_are_neither_copied_nor_emptied(copies):
+    copies.make("disk/earlier")
+    copies.rsync()
+    (copies.back / "other").mkdir(parents=True)
+    for point in (copies.source / "disk", copies.back / "other"):
+        run("mount", "-t", "tmpfs", "none", point)
+        (point / "far").touch()
+    copies.rsync("-x", "--delete")
+    run(*copies.program, "rsync", "-x", "--delete", copies.remote + "/", copies.back)
+    assert set(described(copies.back)) == {"disk", "disk/earlier", "other", "other/far"}
+    run("umount", copies.source / "disk", copies.back / "other")
+
+
+def test_a_link_in_a_circle_ends(copies):
+    copies.make("a/x")
+    (copies.source / "a/up").symlink_to("..")
+    assert "leads back" in copies.rsync("-L", code=1).stderr
+    assert set(described(copies.mounted)) == {"a", "a/x"}
+
+
+def test_a_source_stays_if_it_is_the_only_copy(copies):
+    copies.make("same", "twin")
+    copies.rsync()
+    copies.make("late")
+    (copies.source / "twin").write_text("TWIN")
+    (copies.source / "large").write_bytes(os.urandom(MIB))
+    command = *copies.program, "rsync", "--remove-source-files", "--size-only", "--delete", "--bwlimit=200"
+    with subprocess.Popen([*command, f"{copies.source}/", copies.remote]) as copy:
+        assert wait_until((copies.mounted / "late").exists, pause_s=0.01)
+        (copies.source / "late").write_text("written after its copy")
+    assert copy.returncode == 1 and set(described(copies.source)) == {"twin", "late"}
+    attempt(*command, copies.mounted / "same", copies.remote)  # onto itself
+    assert set(described(copies.mounted)) == {"same", "twin", "late", "large"}
+
+
+@pytest.mark.parametrize("command", ["rsync", "cp"])
+def test_a_hard_link_across_volumes_is_copied(site, copies, command):
+    site.cairn("volume", "create", command)
+    copies.make(f"{command}/first")
+    os.link(copies.source / command / "first", copies.source / f"{command}-second")
+    copies.remote = "cairn:/"
+    copies.source.chmod(0o755)
+    assert "instead of linked" in copies.rsync("-a", command=command).stderr
+    assert site.cairn("cat", f"/{command}-second") == site.cairn("cat", f"/{command}/first")
+    assert not copies.rsync("-n").stdout
+
+
+@pytest.mark.parametrize("words, code, said", [
+    (["backup@nas.invalid:data"], 2, "ssh"), (["old@host:copy"], 0, "entries changed"),
+    (["backup-2027-01-01T02:00"], 0, "local path"), (["data@2027-01-01T02:00"], 0, "local path"),
+    (["--exclude=keep ", "to"], 0, "ends in a space"), (["--backup-dir=old", "to"], 2, "snapshot"),
+    (["-e", "ssh", "to"], 2, "cairn://"), (["--max-delete", "10,000", "to"], 2, "such as 10000"),
+    (["--chmod=F9", "to"], 2, "not a mode"), (["--stats", "-h", "to"], 0, "files transferred: 1\n")])
+def test_what_people_type_gets_an_answer(copies, tmp_path, words, code, said):
+    copies.make("file")
+    copies.rsync()
+    (tmp_path / "old@host:copy").mkdir()
+    result = attempt("env", "-C", tmp_path, *copies.program, "rsync", copies.remote + "/", *words)
+    assert result.returncode == code and said in result.stdout + result.stderr, result
+    assert (tmp_path / words[-1] / "file").exists() == (code == 0)
+
+
+def test_a_deep_tree_is_copied_and_deleted(copies):
+    copies.make("d/" * 40 + "old/" * 10 + "x", "d/" * 40 + "kept")
+    for _ in range(2):
+        copies.rsync("--delete")
+        assert described(copies.mounted) == described(copies.source)
+        run("rm", "-r", copies.source / ("d/" * 40 + "old"))
+        (copies.source / ("d/" * 40 + "old")).symlink_to("kept")
+
+
+def test_a_checksum_replaces_a_rotten_copy(site, copies):
+    copies.mounted.mkdir()
+    site.cairn("policy", "set", copies.remote, "replicas=1")
+    (copies.source / "file").write_text("NEEDLE\n" * 40_000)
+    copies.rsync()
+    stored = Path(run("grep", "-rlF", "NEEDLE", site.directory / "data").split()[0])
+    with open(stored, "r+b") as segment:
+        segment.seek(segment.read().index(b"NEEDLE") + 70_000)
+        segment.write(b"rot")
+    said = copies.rsync("--checksum").stderr
+    assert "cannot be read" in said and said.count("\n") < 10
+    assert described(copies.mounted) == described(copies.source)
+
+
+def test_without_chunkservers_a_download_gives_up_once_and_a_move_keeps_its_source(site, copies):
+    copies.make(*map(str, range(50)))
+    copies.rsync()
+    site.kill("cs1", "cs2", "cs3")
+    download = attempt(*copies.program, "rsync", copies.remote, copies.back)
+    copies.rsync("--remove-source-files", code=3)
+    site.cairn("up")
+    assert download.returncode == 3 and download.stderr.count("nothing more is tried") == 1
+    assert len(below(copies.source)) == 50
