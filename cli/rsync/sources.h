@@ -4,6 +4,7 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <vector>
 
