@@ -231,6 +231,10 @@ void WarnOfOverlappingDisks(const std::vector<std::string>& data, const WarningS
 }
 
 void OpenDisk(const Flags& flags, LoadProgress* progress, Disk* disk) {
+  if (disk->path.empty()) {  // the store's files would be looked for in /
+    disk->open_error = {StatusCode::kInvalidArgument, "--data needs a value"};
+    return;
+  }
   StoreOptions options;
   options.directory = disk->path;
   options.create_if_missing = !flags.must_exist;

@@ -10,6 +10,7 @@
 #include "common/config_file.h"
 #include "common/daemon.h"
 #include "common/escape.h"
+#include "common/flag_values.h"
 #include "common/terminal.h"
 
 namespace cairn {
@@ -42,7 +43,7 @@ std::string DescribeFlagError(const CLI::App& app, const CLI::Error& error) {
            (option->get_expected_min() == 0 ? " is not true or false (or yes, no, on, off)"
                                             : " is not a number that it takes");
   }
-  return error.what();
+  return DescribeRangeError(error.what());
 }
 
 std::vector<std::string> KeysOf(const CLI::Option& option) {
@@ -261,8 +262,13 @@ WarningSink DaemonFlags::warn() const {
 
 std::optional<int> DaemonFlags::Parse(int argc, const char* const* argv,
                                       const std::function<Status()>& validate) {
+  std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  MarkEmptyValues(app_, words);
+  UnmarkEmptyValues(app_);
+  std::ranges::reverse(words);  // CLI11 wants the last one first
+  if (app_.get_name().empty()) app_.name(program_);
   try {
-    app_.parse(argc, argv);
+    app_.parse(std::move(words));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app_.exit(error);
     // The errors of a configuration file are one per line, and escaped already.

@@ -491,6 +491,8 @@ int main(int argc, char** argv) {
     return cairn::kExitOk;
   }
   const auto validate = [&]() -> Status {
+    if (app.count("--data") != 0 && flags.data.empty())  // the store would be /meta
+      return {cairn::StatusCode::kInvalidArgument, "--data needs a value"};
     if (parser.check_only()) {  // a start reports it later, with another exit code
       const auto token = cairn::ReadAdminToken(flags.token_file());
       if (token.code() == StatusCode::kMalformed) return token.status();

@@ -1,16 +1,21 @@
 #include "cli/core/app.h"
 
+#include <unistd.h>
+
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdlib>
 #include <ostream>
 #include <sstream>
 
+#include "cli/core/command_groups.h"
 #include "cli/core/command_names.h"
 #include "cli/core/config.h"
+#include "cli/core/empty_selectors.h"
 #include "cli/core/find_expression.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
+#include "common/flag_values.h"
 #include "common/input_text.h"
 #include "common/version/flag.h"
 
@@ -31,8 +36,7 @@ unknown, 9 a cursor has expired, 10 the record file is sealed, 130 interrupted.)
 constexpr char kNoList = '\x01';
 
 // The same mark keeps the parser from reading find's -name as the flags -n -a -m -e, and the mode in `chmod -x` as a flag.
-std::vector<std::string> WithoutLists(const CLI::App& app, std::vector<std::string> words) {
-  const NamedCommand named = FindNamedCommand(app, words);
+std::vector<std::string> WithoutLists(const NamedCommand& named, std::vector<std::string> words) {
   const size_t expression_start = named.path == "cairn find" ? named.end : words.size();
   bool is_value = false;
   for (size_t i = 0; i < words.size(); ++i) {
@@ -43,6 +47,7 @@ std::vector<std::string> WithoutLists(const CLI::App& app, std::vector<std::stri
     is_value = is_primary && FindWordTakesValue(word);
     if (mark) word.insert(word.begin(), kNoList);
   }
+  MarkEmptyValues(*named.command, words);
   std::ranges::reverse(words);  // the parser wants the last one first
   return words;
 }
@@ -62,7 +67,18 @@ std::string DescribeParseError(const CLI::App& command, const std::string& messa
     return option->get_expected_min() == 0 ? name + " is a switch; write it without " + value
                                            : name + ": " + value + " is not a number that it takes";
   }
-  return message;
+  return DescribeRangeError(message);
+}
+
+// HOST:PID:cairn-snapshot-send. Without the operands, since other users see the name.
+void NameSessionsAfter(std::string command, Context& context) {
+  std::ranges::replace(command, ' ', '-');
+  context.connect = [connect = context.connect, command](client::ClientOptions options) {
+    char host[256] = "unknown";
+    gethostname(host, sizeof(host) - 1);
+    if (options.name.empty()) options.name = std::string(host) + ":" + std::to_string(getpid()) + ":" + command;
+    return connect(options);
+  };
 }
 
 }  // namespace
@@ -111,14 +127,19 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   CLI::App* help = app.add_subcommand("help", "Help for cairn or for one command");
   help->add_option("command", topic, "Command");
   AddListAliases(app);
+  GroupCommandsByTask(app);
   if (const auto page = GeneratedPage(app, {.program = "cairn", .version = BuildVersion(), .section = 1}, argc, argv)) {
     *context.out << *page << std::flush;
     return kExitOk;
   }
   TakeAsGiven(app);
   const std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  const NamedCommand chosen = FindNamedCommand(app, words);
+  UnmarkEmptyValues(app);
+  GuardEmptySelectors(app, chosen, context);
+  NameSessionsAfter(chosen.path, context);
   try {
-    app.parse(WithoutLists(app, words));
+    app.parse(WithoutLists(chosen, words));
     if (help->parsed()) {
       app.clear();  // otherwise it would describe the command that was given: help itself
       const NamedCommand named = FindNamedCommand(app, topic);
@@ -134,7 +155,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
       context.FailWith(kExitUsage, problem);
       return kExitUsage;
     }
-    const std::string message = DescribeParseError(*FindNamedCommand(app, words).command, error.what());
+    const std::string message = DescribeParseError(*chosen.command, error.what());
     const CLI::Error escaped(error.get_name(), EscapeLine(message), error.get_exit_code());  // it quotes arguments
     const int code = app.exit(escaped, *context.out, *context.err);
     return code == 0 ? context.exit_code : kExitUsage;

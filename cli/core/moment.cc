@@ -1,5 +1,6 @@
 #include "cli/core/moment.h"
 
+#include <array>
 #include <charconv>
 #include <ctime>
 #include <optional>
@@ -23,15 +24,35 @@ std::optional<int64_t> MomentInFormat(const std::string& text, const std::string
   return parts.tm_mday == given.tm_mday ? std::optional(seconds) : std::nullopt;  // not 30 February
 }
 
+// Replaces a leading "today" or "yesterday" by its date, and a trailing "UTC" or "GMT" by its offset.
+std::string MomentWithoutWords(std::string text, std::time_t now) {
+  const std::string lower = AsciiLower(text);
+  const bool utc = lower.ends_with("utc") || lower.ends_with("gmt");
+  if (utc) text.replace(text.size() - 3, 3, "+0000");
+  const std::string day = lower.substr(0, lower.find(' '));
+  if (day != "today" && day != "yesterday") return text;
+  std::tm parts{};
+  (utc ? gmtime_r : localtime_r)(&now, &parts);
+  if (day == "yesterday") --parts.tm_mday;  // not 24 hours: the clocks may have changed
+  timegm(&parts);                           // carries into the month and the year
+  std::array<char, 32> date{};
+  return std::string(date.data(), std::strftime(date.data(), date.size(), "%F", &parts)) +
+         text.substr(day.size());
+}
+
 }  // namespace
 
 Result<int64_t> ParseMoment(std::string_view text, int64_t now_seconds) {
-  const std::string trimmed(TrimPadding(text));
+  std::string trimmed(TrimPadding(text));
+  if (AsciiLower(trimmed) == "now") return now_seconds;
+  const std::string numeric = MomentWithoutWords(trimmed, now_seconds);
   for (const std::string format : {"%F", "%F %R", "%F %T", "%FT%R", "%FT%T", "%R", "%T"}) {
     for (const char* zone : {"", " %z"}) {
-      if (const auto moment = MomentInFormat(trimmed, format + zone, now_seconds)) return *moment;
+      if (const auto moment = MomentInFormat(numeric, format + zone, now_seconds)) return *moment;
     }
   }
+  if (!trimmed.starts_with('@') && AsciiLower(trimmed).ends_with(" ago"))
+    trimmed = std::string(TrimPadding(trimmed.substr(0, trimmed.rfind(' '))));
   if (uint32_t seconds = 0; trimmed.starts_with('@')) {
     const auto [end, error] = std::from_chars(trimmed.data() + 1, trimmed.data() + trimmed.size(), seconds);
     if (error == std::errc() && end == trimmed.data() + trimmed.size()) return int64_t{seconds};
@@ -41,7 +62,8 @@ Result<int64_t> ParseMoment(std::string_view text, int64_t now_seconds) {
   }
   return Status(
       StatusCode::kInvalidArgument,
-      QuoteInput(text) + " is no time: write 2026-12-30, '2026-12-30 14:05', 14:05, or an age such as 2h");
+      QuoteInput(text) +
+          " is no time: write 2026-12-30, '2026-12-30 14:05', 14:05, yesterday, or an age such as 2h");
 }
 
 }  // namespace cairn::cli

@@ -12,6 +12,7 @@
 
 #include "cli/core/format.h"
 #include "cli/core/moment.h"
+#include "cli/feed/change_search.h"
 #include "cli/feed/change_text.h"
 #include "cli/feed/feed_commands.h"
 #include "common/clock.h"
@@ -25,11 +26,15 @@ constexpr int64_t kClockSlackSeconds = 3600;
 
 struct FeedSearch {
   bool Matches(const client::Change& change) const {
+    return (kinds.empty() || kinds.contains(client::ChangeKindName(change.kind))) &&
+           MatchesNameAndUser(change);
+  }
+
+  bool MatchesNameAndUser(const client::Change& change) const {
     const auto named = [&](const std::string& one) {
       return fnmatch(name.c_str(), BaseName(one).c_str(), 0) == 0;
     };
-    return (kinds.empty() || kinds.contains(client::ChangeKindName(change.kind))) &&
-           (!uid || (change.actor && change.actor->uid == uid)) &&
+    return (!uid || (change.actor && change.actor->uid == uid)) &&
            (named(change.path) || (!change.old_path.empty() && named(change.old_path)));
   }
 
@@ -49,29 +54,40 @@ Status RunFeedSearch(Context& context, const FeedSearch& search) {
   Sessions sessions(context);
   CAIRN_ASSIGN_OR_RETURN(const FeedTarget target, OpenFeedTarget(context, sessions, search.path));
   const client::InterruptScope interruptible(Interrupted);
-  const std::string since =
-      after <= kClockSlackSeconds ? "oldest" : fmt::format("@{}", after - kClockSlackSeconds);
-  std::unique_ptr<client::Watcher> watcher;
-  uint64_t found = 0, with_actor = 0;
-  for (int restarts = 0; context.out->good() && !(watcher && watcher->caught_up());) {
-    if (!watcher) {
-      CAIRN_ASSIGN_OR_RETURN(watcher, target.feed->Search(CurrentCaller(), target.path, since));
-    }
-    const auto next = watcher->Next(/*timeout_ms=*/100);
-    if (next.code() == StatusCode::kCursorExpired &&
-        ++restarts < 10) {  // a full feed drops its oldest changes all the time
-      watcher.reset();
-      continue;
-    }
-    CAIRN_RETURN_IF_ERROR(next.status());
-    if (!*next) continue;
-    const client::Change& change = **next;
-    if (change.time.seconds > before + kClockSlackSeconds) break;
-    if (change.time.seconds < after || change.time.seconds >= before || !search.Matches(change)) continue;
+  // What a removal took may have been made or moved long before --after.
+  const bool traces = search.kinds.contains("removed");
+  ChangeSearch changes({.path = target.path,
+                        .since = traces || after <= kClockSlackSeconds
+                                     ? "oldest"
+                                     : fmt::format("@{}", after - kClockSlackSeconds),
+                        .traces_removals = traces,
+                        .open = [&](const std::string& path, const std::string& since) {
+                          return target.feed->Search(CurrentCaller(), path, since);
+                        }});
+  uint64_t found = 0, with_actor = 0, unclear_renames = 0;
+  const auto show = [&](const client::Change& change) {
+    if (!search.Matches(change)) return;
     ++found;
     with_actor += change.actor.has_value();
     *context.out << (context.json ? FeedChangeJson(change) : FeedChangeText(change)) << std::endl;
+  };
+  while (context.out->good()) {
+    CAIRN_ASSIGN_OR_RETURN(const std::optional<FoundChange> next, changes.Next());
+    if (!next || next->change.time.seconds > before + kClockSlackSeconds) break;
+    const client::Change& change = next->change;
+    if (change.time.seconds < after || change.time.seconds >= before) continue;
+    if (next->replaced) show(*next->replaced);
+    if (!next->moved_away || change.kind == client::ChangeKind::kRemoved) show(change);
+    unclear_renames += next->may_have_replaced && search.MatchesNameAndUser(change);
   }
+  if (unclear_renames != 0 && !search.kinds.contains("renamed"))
+    PrintMessage(
+        *context.err, "cairn",
+        fmt::format("renames that may have replaced a file: {}; see --kind renamed", unclear_renames));
+  if (changes.moves_not_followed() != 0)
+    PrintMessage(*context.err, "cairn",
+                 fmt::format("moved directories that were not searched: {}; see --kind renamed",
+                             changes.moves_not_followed()));
   if (found == 0)
     PrintMessage(*context.err, "cairn",
                  "no change that the feed keeps matches; `cairn feed status` shows its limits");
@@ -89,7 +105,7 @@ void RegisterFeedSearch(CLI::App& feed, Context& context) {
   command->add_option("path", search->path, "It need not exist any more")->required();
   command
       ->add_option("--after", search->after,
-                   "From this time on: 2026-12-30, '2026-12-30 14:05', or an age such as 2h")
+                   "From this time on: 2026-12-30, '2026-12-30 14:05', yesterday, or an age such as 2h")
       ->type_name("TIME");
   command->add_option("--before", search->before, "Until this time")->type_name("TIME");
   command->add_option("--name", search->name, "Only names that match, such as '*.csv'")->type_name("PATTERN");

@@ -9,3 +9,4 @@ set_tests_properties(cli_names_test PROPERTIES TIMEOUT 900 SKIP_RETURN_CODE 77 L
 cairn_pytest(cli_ports_test test_ports.py LABELS cluster)
 cairn_pytest(cli_local_mount_test test_local_mount.py LABELS cluster fuse)
 cairn_pytest(cli_ordinary_user_test test_ordinary_user.py LABELS cluster fuse)
+cairn_pytest(cli_empty_values_test test_empty_values.py LABELS cluster fuse)

@@ -60,6 +60,23 @@ TEST(MomentTest, ReadsWhatCairnPrintsAndRefusesWhatIsNoTime) {
     EXPECT_FALSE(cli::ParseMoment(text, 0).ok()) << text;
 }
 
+TEST(MomentTest, ReadsWordsForDaysAgesAndZones) {
+  for (uint32_t seed = 0; seed < 500; ++seed) {
+    SCOPED_TRACE(seed);
+    const int64_t now = 1'000'000 + static_cast<int64_t>(std::mt19937(seed)());
+    const auto read = [now](const std::string& text) { return *cli::ParseMoment(text, now); };
+    EXPECT_EQ(read("now"), now);
+    EXPECT_EQ(read(std::to_string(seed) + " minutes ago"), now - (int64_t{seed} * 60));
+    EXPECT_EQ(read("today"), read("00:00"));
+    EXPECT_EQ(read("Yesterday"), *cli::ParseMoment("today", read("today") - 1));
+    EXPECT_EQ(read("yesterday 01:00 UTC"), now - (now % 86'400) - 82'800);
+  }
+  EXPECT_EQ(*cli::ParseMoment("1970-01-02 00:00:01 UTC", 0), 86'401);
+  EXPECT_EQ(*cli::ParseMoment("1 hour ago", 10'000), 6'400);
+  for (const char* text : {"ago", "5 ago", "5  ago", "@5 ago", "14:05 ago", "UTC", "2h UTC", "yesterdays"})
+    EXPECT_FALSE(cli::ParseMoment(text, 1'000'000).ok()) << text;
+}
+
 TEST(BenchTest, OnlyAServerFarBehindTheMedianIsAnOutlier) {
   std::map<ServerId, cli::ServerSpeeds> servers{{ServerId(1), {{100, 900}, 9}},
                                                 {ServerId(2), {{100, 100}, 9}},

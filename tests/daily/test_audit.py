@@ -64,3 +64,23 @@ def test_renames_links_and_every_writer_of_a_busy_log_are_told_as_they_were(star
         assert [change["path"] for change in search(site, path, "--kind=renamed,removed")] == ["/v/q"]
     assert [change["path"] for change in search(site, "/v/link")] == ["/v/link"]
     site.cairn("umount", mount)
+
+
+def test_removals_by_a_rename_or_after_a_move_are_found(start):
+    site = start(3)
+    (site.top / "old").symlink_to("anywhere")
+    site.cairn("feed", "enable", "/v", "--audit")
+    site.cairn("mkdir", "-p", "/v/top/p")
+    site.cairn("touch", "/v/a", "/v/new", "/v/top/p/f", "/v/top/p/g")
+    first, = search(site, "/v/a", "--kind=created")
+    for command in ("mv /v/new /v/a", "mv -T /v/a /v/old", "mv /v/top/p /v/q", "mv /v/q /v/r", "rm /v/r/g",
+                    "rm -r /v/r", "mkdir /v/q /v/r", "touch /v/q/f /v/r/f", "rm /v/q/f /v/r/f"):
+        site.cairn(*command.split())
+    replaced, = search(site, "/v/a", "--kind=removed")
+    assert (replaced["kind"], replaced["path"], replaced["inode"]) == ("removed", "/v/a", first["inode"])
+    assert replaced["actor"]["client"].endswith(":cairn-mv")
+    expected = {"/v/top/p/f": ["/v/r/f"], "/v/top/": ["/v/r/g", "/v/r/f", "/v/r"], "/v/new": []}
+    for path, removed in expected.items():
+        found = search(site, path, "--kind=removed", "--after=yesterday")
+        assert [change["path"] for change in found] == removed
+    assert "may have replaced a file: 1" in site.cairn("feed", "search", "/v/old", "--kind=removed")
