@@ -29,6 +29,7 @@ cairn_library(cairn_cli
           bench/bench_command.cc bench/scratch.cc bench/workloads.cc core/moment.cc feed/change_text.cc feed/search_command.cc local/mount_profile.cc
           admin/rebalance_commands.cc admin/security_commands.cc admin/server_commands.cc admin/target.cc
           admin/rolled_back_files.cc admin/trash_commands.cc admin/verify_masters.cc admin/volume_commands.cc core/app.cc core/command_names.cc
+          core/command_groups.cc core/empty_selectors.cc feed/change_search.cc
           doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc
           feed/feed_commands.cc feed/watch_command.cc local/commands.cc mirror/mirror_commands.cc mirror/mirror_loop.cc
           mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
