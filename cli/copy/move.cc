@@ -30,8 +30,10 @@ struct MoveOptions {
 Status RenamePath(const ClusterPath& source, const ClusterPath& target, uint32_t flags) {
   CAIRN_ASSIGN_OR_RETURN(const auto from, source.Parent());
   CAIRN_ASSIGN_OR_RETURN(const auto moved, source.At(WithoutTrailingSlashes(source.path)).Resolve(false));
-  if (flags == RENAME_NOREPLACE && target.At(WithoutTrailingSlashes(target.path)).Resolve(false).ok()) {
-    return {StatusCode::kAlreadyExists, target.path + ": exists already"};
+  if (flags == RENAME_NOREPLACE) {
+    const auto present = target.At(WithoutTrailingSlashes(target.path)).Resolve(false);
+    if (present.ok()) return {StatusCode::kAlreadyExists, target.path + ": exists already"};
+    if (!LeadsNowhere(present.code())) return present.status();
   }
   CAIRN_ASSIGN_OR_RETURN(const auto to, target.Parent());
   for (const ClusterPath* side : {&source, &target}) {
@@ -48,7 +50,7 @@ Result<std::string> PhysicalPath(const ClusterPath& where, bool follow_last) {
   const auto steps = client::ResolveSteps(*where.client, where.caller, where.path, follow_last);
   if (steps.ok()) return steps->back().path;
   if (LeadsNowhere(steps.code())) return std::string();
-  return steps.status();
+  return AtPath(steps.status(), where.path);
 }
 
 class Mover {
@@ -150,9 +152,9 @@ Status MoveAll(Context& context, const MoveOptions& options, const std::string& 
   }
   if (into) {
     // A source may be a link or a directory on the way to the destination.
-    CAIRN_ASSIGN_OR_RETURN(const auto steps, client::ResolveSteps(*destination.client, destination.caller,
-                                                                  destination.path, true));
-    destination.path = steps.back().path;
+    const auto steps = client::ResolveSteps(*destination.client, destination.caller, destination.path, true);
+    if (!steps.ok()) return AtPath(steps.status(), destination.path);
+    destination.path = steps->back().path;
   }
   if (!into && !options.operands.literal &&
       BaseName(destination.path).find_first_of("*?") != std::string::npos &&

@@ -73,7 +73,7 @@ Status MoveByCopy(Context& context, const ClusterPath& source, const ClusterPath
   const std::string temporary = TemporaryName(to);
   Status status = CopyEverything(context, *tree, from, temporary);
   // The source must not go before its copy would survive a power cut.
-  if (status.ok()) status = tree->Sync(temporary);
+  if (status.ok()) status = tree->Sync(temporary).WithContext(from + " was not moved");
   if (status.ok()) status = tree->Rename(temporary, to, if_exists);
   if (!status.ok()) {
     const Status removed =

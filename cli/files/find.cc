@@ -56,6 +56,7 @@ class Finder final : TreeVisitor, FindCandidate {
   struct Current {
     const Visited* at = nullptr;
     std::optional<client::Attributes> attr = {};
+    Status unread = {};   // why there are no attributes
     Status unknown = {};  // why a test could not be decided
     bool pruned = false;
   };
@@ -66,19 +67,22 @@ class Finder final : TreeVisitor, FindCandidate {
     if (descend && expression_.contents_first) {
       // -delete changes a directory's times before the directory is tested.
       if (expression_.may_stat) Stat();
+      if (EndsWalk(current_.unread)) return current_.unread.WithContext(at.path);
       entered_.resize(at.depth);
-      entered_.push_back(current_.attr);
+      entered_.push_back({.attr = current_.attr, .unread = current_.unread});
       return true;
     }
     CAIRN_RETURN_IF_ERROR(Evaluate());
-    return descend && !current_.pruned;
+    // An undecided test may have been meant to prune it.
+    return descend && !current_.pruned && current_.unknown.ok();
   }
 
   Status Leave(const Visited& at, const Status& listed) override {
     CAIRN_RETURN_IF_ERROR(Tolerate(at, listed));
     if (!expression_.contents_first) return Status::Ok();
     CAIRN_RETURN_IF_ERROR(unlinks_.Drain());
-    current_ = {.at = &at, .attr = entered_[at.depth]};
+    current_ = entered_[at.depth];
+    current_.at = &at;
     return Evaluate();
   }
 
@@ -90,10 +94,10 @@ class Finder final : TreeVisitor, FindCandidate {
     return Tolerate(*current_.at, current_.unknown);
   }
 
-  // The search continues past files that vanish or are inaccessible.
+  // The search continues past files that vanish or cannot be read.
   Status Tolerate(const Visited& at, const Status& status) {
     if (status.ok() || (at.depth > 0 && IsGone(status))) return Status::Ok();
-    if (status.code() != StatusCode::kAccessDenied) return status.WithContext(at.path);
+    if (EndsWalk(status)) return status.WithContext(at.path);
     context_.Fail(status.WithContext("find: " + at.path));
     return Status::Ok();
   }
@@ -104,11 +108,12 @@ class Finder final : TreeVisitor, FindCandidate {
 
   const client::Attributes* Stat() override {
     if (current_.at->depth == 0) return &current_.at->attr;
-    if (!current_.attr && current_.unknown.ok()) {
+    if (!current_.attr && current_.unread.ok()) {
       const auto entry = where_->client->Lookup(where_->caller, current_.at->parent, name());
-      current_.unknown = entry.status();
+      current_.unread = entry.status();
       if (entry.ok()) current_.attr = entry->attr;
     }
+    if (current_.unknown.ok()) current_.unknown = current_.unread;
     return current_.attr ? &*current_.attr : nullptr;
   }
 
@@ -158,6 +163,12 @@ class Finder final : TreeVisitor, FindCandidate {
     return removed.ok();
   }
 
+  std::string ReadTarget(InodeId link) {
+    const auto target = where_->client->ReadLink(where_->caller, link);
+    current_.unknown = target.status();
+    return target.ok() ? *target : "?";
+  }
+
   void Print(FindAction action) {
     std::ostream& out = *context_.out;
     if (!context_.json && action != FindAction::kList) {
@@ -168,7 +179,7 @@ class Finder final : TreeVisitor, FindCandidate {
     const client::Attributes* attr = Stat();
     if (attr == nullptr) return;
     if (context_.json) return rows_.push_back(EntryJson(path(), *attr));
-    const std::string target = LinkTarget(*where_, *attr);
+    const std::string target = attr->type == client::FileType::kSymlink ? ReadTarget(attr->inode) : "";
     out << EntryColumns(*attr, {.inode = true, .blocks = true, .details = true}) << Printable(path())
         << (target.empty() ? "" : " -> ") << Printable(target) << "\n";
   }
@@ -178,7 +189,7 @@ class Finder final : TreeVisitor, FindCandidate {
   const char terminator_;
   const ClusterPath* where_ = nullptr;
   Current current_;
-  std::vector<std::optional<client::Attributes>> entered_;  // by depth, when contents come first
+  std::vector<Current> entered_;  // by depth, when contents come first
   bool quit_ = false;
   OverlappedCalls unlinks_;
   nlohmann::json rows_ = nlohmann::json::array();

@@ -128,12 +128,14 @@ class UsageCounter final : TreeVisitor {
     return directory;
   }
 
+  Status Unexamined(const Visited& at, const Status& failure) override {
+    if (!IsExcluded(at.path)) context_.Fail(failure.WithContext("du: " + at.path));
+    return Status::Ok();
+  }
+
   Status Leave(const Visited& at, const Status& listed) override {
-    if (listed.code() == StatusCode::kAccessDenied) {
-      context_.Fail(listed.WithContext("du: " + at.path));
-    } else if (!listed.ok() && (at.depth == 0 || !IsGone(listed))) {
-      return listed.WithContext(at.path);
-    }
+    if (EndsWalk(listed) || (at.depth == 0 && IsGone(listed))) return listed.WithContext(at.path);
+    if (!listed.ok() && !IsGone(listed)) context_.Fail(listed.WithContext("du: " + at.path));
     const Total total = totals_.back();
     totals_.pop_back();
     Add(at, total);

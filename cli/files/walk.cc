@@ -45,24 +45,42 @@ void ListAhead(ListingsAhead& ahead, Level& level) {
 Result<DirectoryEntry*> Next(const ClusterPath& where, Level& level, size_t depth, WalkDetail detail) {
   // The walk goes by inode, so it has to make the checks that a path would meet.
   if (level.cursor == 0 && depth > 1) CAIRN_RETURN_IF_ERROR(MaySearch(where, level.parent));
+  if (level.next == level.page.size()) {
+    CAIRN_ASSIGN_OR_RETURN(level.page, where.client->ReadDirectory(where.caller, level.attr.inode, level.cursor,
+                                                                   depth < kDeep ? kPage : kDeepPage, detail != WalkDetail::kNames));
+    level.next = level.looked_ahead = 0;
+    level.listed.clear();
+    if (level.page.empty()) return nullptr;
+    if (detail == WalkDetail::kAttributes) CAIRN_RETURN_IF_ERROR(MaySearch(where, level.attr.inode));
+    level.cursor = level.page.back().cursor;
+  }
+  return &level.page[level.next++];
+}
+
+// The same with the attributes that `detail` promises. `path` is the level's.
+Result<DirectoryEntry*> NextExamined(const ClusterPath& where, Level& level, const std::string& path, size_t depth, WalkDetail detail,
+                                     TreeVisitor& visitor) {
   for (;;) {
-    if (level.next == level.page.size()) {
-      CAIRN_ASSIGN_OR_RETURN(level.page, where.client->ReadDirectory(where.caller, level.attr.inode, level.cursor,
-                                                                     depth < kDeep ? kPage : kDeepPage, detail != WalkDetail::kNames));
-      level.next = level.looked_ahead = 0;
-      level.listed.clear();
-      if (level.page.empty()) return nullptr;
-      if (detail == WalkDetail::kAttributes) CAIRN_RETURN_IF_ERROR(MaySearch(where, level.attr.inode));
-      level.cursor = level.page.back().cursor;
+    CAIRN_ASSIGN_OR_RETURN(DirectoryEntry* const entry, Next(where, level, depth, detail));
+    if (entry == nullptr || entry->entry || detail != WalkDetail::kAttributes) return entry;
+    const auto found = where.client->GetAttr(where.caller, entry->inode);
+    if (found.ok()) {
+      entry->entry = *found;
+      return entry;
     }
-    DirectoryEntry& entry = level.page[level.next++];
-    if (detail != WalkDetail::kAttributes) return &entry;
-    CAIRN_ASSIGN_OR_RETURN(const bool present, CompleteEntry(*where.client, where.caller, entry));
-    if (present) return &entry;
+    if (IsGone(found.status())) continue;
+    if (EndsWalk(found.status())) return found.status().WithContext(entry->name);
+    CAIRN_RETURN_IF_ERROR(
+        visitor.Unexamined({JoinPath(path, entry->name), entry->name, KnownAttributes(*entry), level.attr.inode, depth}, found.status()));
   }
 }
 
 }  // namespace
+
+bool EndsWalk(const Status& failure) {
+  const int exit_code = ExitCodeOf(failure);
+  return exit_code == kExitUnavailable || exit_code == kExitInterrupted || exit_code == kExitIdentity;
+}
 
 Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& name, const client::Attributes& attr,
                 TreeVisitor& visitor, WalkDetail detail) {
@@ -80,7 +98,7 @@ Status WalkTree(const ClusterPath& where, InodeId parent, const std::string& nam
   while (!levels.empty()) {
     Level& level = levels.back();
     path.resize(level.path_bytes);
-    const auto next = Next(where, level, levels.size(), detail);
+    const auto next = NextExamined(where, level, path, levels.size(), detail, visitor);
     if (!next.ok() || *next == nullptr) {
       if (next.code() == StatusCode::kInterrupted) return next.status();
       CAIRN_RETURN_IF_ERROR(

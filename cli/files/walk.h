@@ -33,7 +33,12 @@ class TreeVisitor {
     (void)at;
     return listed;
   }
+  // Instead of Enter, if the attributes cannot be read. An error ends the listing of its directory, and goes to Leave.
+  virtual Status Unexamined(const Visited& at, const Status& failure) { return failure.WithContext(at.name); }
 };
+
+// Whether further entries would fail in the same way, perhaps each after a timeout.
+bool EndsWalk(const Status& failure);
 
 // What Visited::attr holds below the top.
 enum class WalkDetail : uint8_t {

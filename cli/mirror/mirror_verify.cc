@@ -68,24 +68,32 @@ Status VerifyMirror(Context& context, const MirrorAddresses& addresses, const Mi
     if (!context.json)
       progress.Interject([&] { *context.out << Printable(path) << ": " << difference << '\n'; });
   };
+  uint64_t unreadable = 0;
+  const auto failed = [&](const std::string& path, const Status& failure) {
+    ++unreadable;
+    progress.Interject(
+        [&] { context.Fail(failure.WithContext(path + " of " + pair.source().name + " was not compared")); });
+  };
   if (held.target_changed)
     found(".", "the target has changed since the snapshot; see `cairn snapshot diff` there");
-  CAIRN_RETURN_IF_ERROR(
-      CompareTrees({*pair.source().session.client, *pair.target().session.client, progress, throttle, found},
-                   InodeId(held.snapshot.at_source.root()), InodeId(held.snapshot.at_target.root())));
+  CAIRN_RETURN_IF_ERROR(CompareTrees(
+      {*pair.source().session.client, *pair.target().session.client, progress, throttle, found, failed},
+      InodeId(held.snapshot.at_source.root()), InodeId(held.snapshot.at_target.root())));
   progress.Finish();
 
-  if (count != 0) context.exit_code = kExitMismatch;
+  if (count != 0 && unreadable == 0) context.exit_code = kExitMismatch;
   if (context.json) {
     *context.out << JsonText({{"snapshot", name},
                               {"files", progress.files()},
                               {"bytes", progress.bytes()},
                               {"difference_count", count},
+                              {"unreadable_count", unreadable},
                               {"differences", listed}})
                  << '\n';
   } else if (!options.quiet) {
-    *context.out << fmt::format("{}: {} difference{} in {} files and {}\n", Printable(name), count,
-                                count == 1 ? "" : "s", progress.files(), HumanBytes(progress.bytes()));
+    *context.out << fmt::format("{}: {} difference{} in {} files and {}{}\n", Printable(name), count,
+                                count == 1 ? "" : "s", progress.files(), HumanBytes(progress.bytes()),
+                                unreadable == 0 ? "" : fmt::format("; {} could not be read", unreadable));
   }
   return Status::Ok();
 }

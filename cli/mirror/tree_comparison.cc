@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cli/files/location.h"
+#include "cli/files/walk.h"
 #include "client/interrupt.h"
 #include "client/snapshots/parallel.h"
 #include "client/snapshots/volume_session.h"
@@ -24,6 +25,7 @@ struct ComparedEntry {
   InodeId target;
   std::string difference;  // empty: none
   bool both_directories = false;
+  Status failure;
 };
 
 class ComparedFile {
@@ -128,14 +130,15 @@ class ComparingWalk {
   explicit ComparingWalk(const TreeComparison& trees) : trees_(trees) {}
 
   Status Run(ComparedEntry root) {
-    CAIRN_RETURN_IF_ERROR(CompareEntry(trees_, root));
+    root.failure = CompareEntry(trees_, root);
+    if (IsFatal(root.failure)) return root.failure;
     Visit(std::move(root));
     while (!levels_.empty()) {
       if (client::ThreadInterrupted()) return {StatusCode::kInterrupted, "interrupted"};
       Level& level = levels_.back();
-      if (level.page.empty()) CAIRN_RETURN_IF_ERROR(ComparePage(level));
+      if (level.page.empty()) CAIRN_RETURN_IF_ERROR(Tolerate("", ComparePage(level)));
       if (level.page.empty()) {
-        CAIRN_RETURN_IF_ERROR(FindSurplus(level.directory));
+        CAIRN_RETURN_IF_ERROR(Tolerate("", FindSurplus(level.directory)));
         levels_.pop_back();
         continue;
       }
@@ -153,7 +156,16 @@ class ComparingWalk {
     std::vector<ComparedEntry> page;
   };
 
+  static bool IsFatal(const Status& status) { return EndsWalk(status) || IsGone(status); }
+
+  Status Tolerate(const std::string& name, const Status& status) const {
+    if (status.ok() || IsFatal(status)) return status;
+    trees_.failed(PathOf(name), status);
+    return Status::Ok();
+  }
+
   void Visit(ComparedEntry entry) {
+    if (!entry.failure.ok()) trees_.failed(PathOf(entry.name), entry.failure);
     if (!entry.difference.empty()) trees_.found(PathOf(entry.name), entry.difference);
     if (entry.both_directories) levels_.push_back({.directory = std::move(entry)});
   }
@@ -180,14 +192,14 @@ class ComparingWalk {
       return Status::Ok();
     }
     if (found.ok()) entry.target = found->attr.inode;
-    const Status status = found.ok() ? CompareEntry(trees_, entry) : found.status();
-    return status.ok() ? status : status.WithContext(PathOf(entry.name));
+    entry.failure = found.ok() ? CompareEntry(trees_, entry) : found.status();
+    return IsFatal(entry.failure) ? entry.failure.WithContext(PathOf(entry.name)) : Status::Ok();
   }
 
   Status FindSurplus(const ComparedEntry& directory) const {
     const auto check = [&](const client::DirectoryEntry& entry) {
-      Status status = trees_.source.Lookup(kContentCaller, directory.source, entry.name).status();
-      if (status.code() != StatusCode::kNotFound) return status;
+      const Status status = trees_.source.Lookup(kContentCaller, directory.source, entry.name).status();
+      if (status.code() != StatusCode::kNotFound) return Tolerate(entry.name, status);
       trees_.found(PathOf(entry.name), "only in the target");
       return Status::Ok();
     };

@@ -20,6 +20,8 @@ struct TreeComparison {
   Throttle& throttle;
   // Called on the calling thread, with a path that begins with ".".
   std::function<void(const std::string& path, const std::string& difference)> found;
+  // The same for what cannot be read. Only an outage or the removal of a tree ends the comparison.
+  std::function<void(const std::string& path, const Status& failure)> failed;
 };
 
 Status CompareTrees(const TreeComparison& comparison, InodeId source_root, InodeId target_root);

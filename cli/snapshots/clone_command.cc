@@ -96,7 +96,7 @@ Status BuildClone(const ClusterPath& from, const std::string& temporary, const s
   const auto tree = MakeClusterTree(from.client);
   CAIRN_RETURN_IF_ERROR(TreeCloner(*tree, from, temporary, progress).Run());
   // The source's chunks may be in memory only.
-  CAIRN_RETURN_IF_ERROR(client::SyncTree(*from.client, from.caller, temporary));
+  CAIRN_RETURN_IF_ERROR(client::SyncTree(*from.client, from.caller, temporary).WithContext("sync " + name));
   CAIRN_RETURN_IF_ERROR(CheckInterrupted());
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);
   return tree->Rename(temporary, name, IfExists::kFail);
@@ -120,7 +120,7 @@ Status RunClone(Context& context, const CloneArguments& arguments) {
     return removed.ok() || IsGone(removed) ? built : built.WithContext("leaving " + temporary + " behind");
   }
   progress.Finish();
-  return to.client->FsyncInode(parent);
+  return to.client->FsyncInode(parent).WithContext(to.path + " is complete, but may not be on disk");
 }
 
 }  // namespace

@@ -127,7 +127,7 @@ Status RunSnapshotSend(Context& context, const StreamArguments& arguments) {
   if (sent.code() == StatusCode::kStaleHandle)
     return {sent.code(),
             "the snapshot or its base was removed meanwhile, so the stream is incomplete; send another"};
-  CAIRN_RETURN_IF_ERROR(sent);
+  CAIRN_RETURN_IF_ERROR(AtPath(sent, volume.location.path));
   CAIRN_RETURN_IF_ERROR(writer.End());
   CAIRN_RETURN_IF_ERROR(file.Publish());
   PrintStreamSummary(

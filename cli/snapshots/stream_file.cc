@@ -50,6 +50,8 @@ Status StreamFile::OpenOutput(const std::string& path) {
   if (struct stat present{}; stat(path.c_str(), &present) == 0) {
     if (!S_ISREG(present.st_mode)) return Adopt(open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY), advice);
     if (access(path.c_str(), W_OK) != 0) return Adopt(-1, advice);  // a rename would ignore the mode
+  } else if (errno != ENOENT) {
+    return Adopt(-1, advice);  // it may be a device or write-protected
   }
   std::error_code error;
   final_path_ = std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error).string();
