@@ -40,7 +40,7 @@ Status ListDisks(Context& context, const DiskOptions& options) {
   }
   CAIRN_ASSIGN_OR_RETURN(const auto status, admin.ClusterStatus());
   auto list = nlohmann::json::array();
-  std::string text = fmt::format("{:<6} {:<6} {:<8} {:<28} {:<10} {:>8} {:>10} {:>10} {:>10} {:>6}  {}\n", "SERVER",
+  std::string text = fmt::format("{:<6} {:<6} {:<9} {:<28} {:<10} {:>8} {:>10} {:>10} {:>10} {:>6}  {}\n", "SERVER",
                                  "UP", "STATE", "PATH", "TAGS", "CHUNKS", "USED", "FREE", "SIZE", "FREE %", "PROBLEM");
   bool found = only == 0;
   for (const auto& server : status.servers()) {
@@ -53,7 +53,7 @@ Status ListDisks(Context& context, const DiskOptions& options) {
       json["server_state"] = server.state();
       list.push_back(std::move(json));
       text += fmt::format(
-          "{:<6} {:<6} {:<8} {:<28} {:<10} {:>8} {:>10} {:>10} {:>10} {:>6}  {}\n",
+          "{:<6} {:<6} {:<9} {:<28} {:<10} {:>8} {:>10} {:>10} {:>10} {:>6}  {}\n",
           "cs" + std::to_string(server.server()), server.state(), disk.state(), disk.path(), disk.storage_class(),
           disk.chunks(), HumanBytes(disk.used_bytes()),
           HumanBytes(disk.free_bytes()), HumanBytes(disk.total_bytes()),

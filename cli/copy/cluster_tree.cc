@@ -266,9 +266,9 @@ class ClusterTree final : public Tree {
     }
   }
 
-  Status Sync(const std::string&) override {
+  Status Sync(const std::string& destination) override {
     const client::InterruptScope scope(Interrupted);
-    return client_->SyncEverything();
+    return client_->SyncEverything().WithContext(Name(destination));
   }
 
   Status SyncEntry(const std::string& path) override {

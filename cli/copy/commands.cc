@@ -115,7 +115,7 @@ void RunCopy(Context& context, const Arguments& arguments) {
   if (arguments.verify && !options->dry_run && !Interrupted()) batch.Verify();
   if (Interrupted()) return context.FailWith(kExitInterrupted, "cp: interrupted");
   // Else a power cut soon after may leave empty files under their final names.
-  if (options->dry_run || to->is_stream() || !to->tree->Stat(to->location.path, true).ok()) return;
+  if (options->dry_run || to->is_stream() || LeadsNowhere(to->tree->Stat(to->location.path, true).code())) return;
   if (const Status synced = to->tree->Sync(to->location.path); !synced.ok())
     context.Fail(synced.WithContext("cp"));
 }

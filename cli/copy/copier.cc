@@ -104,6 +104,7 @@ Status Copier::EnterDirectory(TreeWalk::Directory& directory, const CopyTask& ta
   Status made = options_.dry_run ? CheckCreatable(to_, destination) : to_.MakeDirectory(destination, mode);
   // Not followed: a link to a directory may lead out of the tree that was named.
   const auto present = to_.Stat(destination, false);
+  if (made.code() == StatusCode::kAlreadyExists) CAIRN_RETURN_IF_ERROR(present.status());
   if (!made.ok() && (!present.ok() || made.code() == StatusCode::kTimeout)) return made;
   if (options_.dry_run && present.code() == StatusCode::kNotFound) {
     Announce(task);

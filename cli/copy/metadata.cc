@@ -113,9 +113,11 @@ class MetadataWriter {
   Status WriteOwners() {
     const client::SetAttributes owners = OwnersToSet(wanted_.attr, present_);
     if (!owners.uid && !owners.gid) return Status::Ok();
-    CAIRN_RETURN_IF_ERROR(Narrow(rules_.lenient ? 0 : wanted_.attr.mode));
+    const uint32_t before = present_.mode;
+    CAIRN_RETURN_IF_ERROR(Narrow(0));
     present_.mode = (present_.mode & 0777) | DirectoryBits();
     Status status = tree_.SetAttributes(path_, owners);
+    if (IsRefusal(status) && !rules_.lenient && rules_.what.mode) (void)SetMode(tree_, path_, before);
     if (status.ok() || !Tolerates(status)) return status;
     wanted_.attr.mode &= 0777;
     if (owners.uid && owners.gid && wanted_.attr.type != client::FileType::kSymlink)
@@ -137,7 +139,8 @@ class MetadataWriter {
     for (auto it = wanted_.xattrs.rbegin(); it != wanted_.xattrs.rend(); ++it) {
       const auto& [name, value] = *it;
       Status status = covered(name) ? tree_.SetXattr(path_, name, value) : Status::Ok();
-      if (!Tolerates(status)) return status;
+      const bool optional = rules_.lenient && !name.starts_with("user.") && !IsAclName(name);
+      if (!Tolerates(status) && !(optional && status.code() == StatusCode::kNoSpace)) return status;
       // Without its ACL, the mask would become the group's rights.
       if (!status.ok() && name == kAccessAclName)
         wanted_.attr.mode &= 07707U | static_cast<uint8_t>(value[AclRightsAt(value, ACL_GROUP_OBJ)]) << 3;
@@ -164,7 +167,7 @@ Status PreserveMetadata(Tree& from, const std::string& source, const client::Att
   if (!what.any_metadata()) return Status::Ok();
   Result<Metadata> wanted = Metadata{attr};
   if (what.xattrs) wanted = ReadMetadata(from, source, attr, [](const std::string&) { return true; });
-  // A directory that may not be read has been reported, and still gets the rest.
+  // A directory that may not be read still gets the rest.
   const bool closed = wanted.code() == StatusCode::kAccessDenied && attr.type == client::FileType::kDirectory;
   const Status unread = wanted.status();
   if (what.xattrs ? closed : what.mode) wanted = ReadMetadata(from, source, attr, IsAclName);

@@ -122,8 +122,11 @@ void ForEachChild(RsyncRun& run, TreeWalk::Directory& walked, const RsyncItem& d
         run.Fail(child.status());
     };
     const auto excluded = [&](const Listed& entry) {
-      return !entry.status.ok() &&
-             run.options.filter.Excludes(JoinPath(directory.path, entry.name), IsDirectoryInfo(entry.info));
+      if (entry.status.ok()) return false;
+      // Some file systems do not tell the type, so it may be a directory.
+      const std::string path = JoinPath(directory.path, entry.name);
+      return run.options.filter.Excludes(path, true) &&
+             run.options.filter.Excludes(path, IsDirectoryInfo(entry.info));
     };
     if (source.whole()) {
       run.Fail(walked.List(run.from, source.path, excluded,

@@ -67,6 +67,10 @@ Status TreeUpdater::EnterDirectory(RsyncItem& directory) {
   if (!run_.options.copy.dry_run) {
     if (directory.present) CAIRN_RETURN_IF_ERROR(run_.to.Remove(directory.destination));
     CAIRN_RETURN_IF_ERROR(run_.to.MakeDirectory(directory.destination, 0700));
+    if (geteuid() != 0) {  // a default ACL may have withheld the owner's rights
+      CAIRN_ASSIGN_OR_RETURN(const Info made, run_.to.Stat(directory.destination, false));
+      CAIRN_RETURN_IF_ERROR(run_.MakeWritable(directory.destination, made));
+    }
   }
   run_.changed(std::exchange(directory.present, std::nullopt) ? EntryChange::kType : EntryChange::kNew,
                shown);
@@ -84,7 +88,7 @@ Status TreeUpdater::VisitDirectory(TreeWalk::Directory& walked, RsyncItem& direc
   }
   const auto prunes = std::make_shared<std::atomic<bool>>(false);
   Fill(walked, directory, prunes);
-  walked.Finally([this, item = std::move(directory), prunes] {
+  walked.Finally([this, item = directory, prunes] {
     if (*prunes) pruner_.Add(item);
     if (run_.options.copy.dry_run || !item.is_copied()) return Status::Ok();
     return EqualizeMetadata(run_.from, run_.to, item.Task(run_.options));

@@ -54,9 +54,20 @@ def grow(top, dice, flags, user):
             (top / "one/secret").touch(0o600)
 
 
-def seen(top):
-    """Without the times that the run itself makes."""
-    return {name: (*entry[:4], min(entry[4], 10**18), *entry[5:]) for name, entry in described(top).items()}
+def seen(top, flags=()):
+    """Without the times that the run itself makes, and the attributes that rsync gets wrong: it leaves
+    inherited default ACLs, gives named ACL entries to the owner of --chown, and loses attributes with -L."""
+    acl = () if any(flag.startswith("--chown") for flag in flags) else ("system.posix_acl_access",)
+    kept = () if "-L" in flags else ("user.", *acl)
+    return {name: (*rest, min(mtime, 10**18), hash(content), first,
+                   {key: value.hex() for key, value in xattrs.items() if key.startswith(kept)})
+            for name, (*rest, mtime, content, xattrs, first) in described(top).items()}
+
+
+def differences(ours, theirs, flags=()):
+    ours, theirs = seen(ours, flags), seen(theirs, flags)
+    return "\n".join(f"{name!a}: {ours.get(name)!a}, and with rsync {theirs.get(name)!a}"
+                     for name in sorted(ours | theirs) if ours.get(name) != theirs.get(name))
 
 
 @pytest.mark.parametrize("direction", ["in", "across", "out"])
@@ -68,11 +79,11 @@ def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
     if "--remove-source-files" in flags:  # with these, rsync removes only copies
         flags = [flag for flag in flags if flag not in ("--size-only", "-L")]
     sources = dice.choice(SOURCES)
-    theirs, local, mounted = public / f"{name}-rsync", public / name, site.top / name
+    theirs, local, mounted = public / f"{name}-rsync", public / name, site.top.parent / name
     grow(theirs, dice, flags, user)
     for top in (local, mounted):
         run("cp", "-a", theirs, top)
-    remote = f"cairn://{site.address('master')}/v/{name}"
+    remote = f"cairn://{site.address('master')}/{name}"
     origin, target = local if direction == "in" else remote, local if direction == "out" else remote
     if any(flag.startswith("--delete") for flag in flags):
         flags.append("--delete-after")
@@ -80,11 +91,16 @@ def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
                        *(f"{theirs}/./{each}" for each in sources), theirs / "copy")
     found = attempt(*user, "env", "-i", public / "cairn", "rsync", *flags,
                     *(f"{origin}/./{each}" for each in sources), f"{target}/copy")
-    print(user, flags, sources, expected.stderr, found.stderr, sep="\n")
-    assert seen((local if target == local else mounted) / "copy") == seen(theirs / "copy")
-    for part in ("one", "two"):
-        assert seen((local if origin == local else mounted) / part).keys() == seen(theirs / part).keys()
+    print([*user, *flags, *sources], expected.stderr, found.stderr, sep="\n")
     assert (found.returncode == 0) == (expected.returncode == 0)
+    for part, side in (("copy", target), ("one", origin), ("two", origin)):
+        ours = (local if side == local else mounted) / part
+        if "deletes were left out" in found.stderr:  # rsync still empties a directory that a file replaces
+            assert seen(ours).keys() >= seen(theirs / part).keys()
+        elif part != "copy":
+            assert seen(ours).keys() == seen(theirs / part).keys()
+        elif wrong := differences(ours, theirs / part, flags):
+            pytest.fail(wrong)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -107,11 +123,11 @@ def test_modes_change_as_with_rsync(copies):
         for path in below(copies.source):
             path.chmod(dice.randrange(0o10000))
         rules = [dice.choice(["", "D", "F"]) + dice.choice(["", "u", "go", "a", "ug"]) + dice.choice("+-=")
-                 + "".join(dice.sample("rwxXst", dice.randrange(4))) for _ in range(2)]
+                 + "".join(sorted(dice.sample("rwxXst", dice.randrange(4)))) for _ in range(2)]
         flag = "--chmod=" + ",".join(rules)
         run("rsync", "-a", flag, f"{copies.source}/", copies.expected)
         copies.rsync(flag)
-        assert seen(copies.mounted) == seen(copies.expected), flag
+        assert not differences(copies.mounted, copies.expected), flag
 
 
 def test_mount_points_are_neither_copied_nor_emptied(copies):
