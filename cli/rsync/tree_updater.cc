@@ -33,9 +33,11 @@ Result<bool> TreeUpdater::MayEnter(const RsyncItem& directory) {
   if (directory.path.size() > kLongestRsyncPath)
     return Status(StatusCode::kNameTooLong, directory.path + ": the path is too long");
   const std::optional<Info>& present = directory.present;
-  if (present ? run_.options.ignore_existing && !IsDirectoryInfo(*present)
-              : run_.options.only_existing && !directory.path.empty())
+  if (!present && run_.options.only_existing && !directory.path.empty()) return false;
+  if (present && run_.options.ignore_existing && !IsDirectoryInfo(*present)) {
+    run_.reporter.Warn(run_.to.Name(directory.destination) + ": kept, although its source is a directory");
     return false;
+  }
   for (const RsyncSource& source : directory.sources) {
     if (present && SameFile(*present, source.info))
       return Status(
