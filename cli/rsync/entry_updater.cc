@@ -45,6 +45,9 @@ Status EntryUpdater::Update(const RsyncItem& item) {
   if (item.present && SameFile(*item.present, task.info) && run_.operands.contains(KeyOf(task.info)))
     return {StatusCode::kInvalidArgument,
             run_.from.Name(task.source) + " and " + run_.to.Name(task.destination) + " are the same file"};
+  // Unless it is only another name of that file, which a rename does not touch.
+  if (item.present && item.present->attr.nlink == 1 && run_.operands.contains(KeyOf(*item.present)))
+    return {StatusCode::kInvalidArgument, run_.to.Name(task.destination) + ": left alone, it is a source"};
   const bool was_directory = item.present && IsDirectoryInfo(*item.present);
   if (was_directory && !dry_run)
     CAIRN_RETURN_IF_ERROR(run_.to.RemoveDirectory(task.destination)
@@ -56,7 +59,7 @@ Status EntryUpdater::Update(const RsyncItem& item) {
     return {StatusCode::kFailedPrecondition, run_.from.Name(task.source) + ": vanished during the copy"};
   CAIRN_RETURN_IF_ERROR(change.status());
   if (*change != EntryChange::kNone) run_.changed(was_directory ? EntryChange::kType : *change, item.path);
-  return run_.options.removes_sources && !dry_run ? remover_.Add(task) : Status::Ok();
+  return run_.options.removes_sources ? remover_.Add(task) : Status::Ok();
 }
 
 Result<EntryChange> EntryUpdater::UpdateLinked(CopyTask& task, const std::optional<Info>& present) {

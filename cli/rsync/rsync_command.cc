@@ -19,7 +19,8 @@
 namespace cairn::cli {
 namespace {
 
-constexpr std::array kEntryChangeNames{"", "new", "type", "content", "link", "attributes", "delete"};
+constexpr std::array kEntryChangeNames{"",     "new",        "type",   "content",
+                                       "link", "attributes", "delete", "remove"};
 
 // rsync's other flags, each with the nearest alternative.
 constexpr std::pair<const char*, const char*> kRefusedRsyncFlags[] = {
@@ -126,6 +127,8 @@ void PrintRsyncStats(const Context& context, const RsyncRun& run, const ChangeCo
   row("files", "Number of files", run.meters.progress->files() - deleted);
   row("created", "Number of created files", changes[static_cast<size_t>(EntryChange::kNew)]);
   row("deleted", "Number of deleted files", deleted);
+  if (run.options.removes_sources)
+    row("removed", "Number of removed source files", changes[static_cast<size_t>(EntryChange::kRemove)]);
   row("transferred", "Number of regular files transferred", run.copied_files);
   row("total_bytes", "Total file size", run.total_bytes);
   row("transferred_bytes", "Total transferred file size", run.copied_bytes);
@@ -179,6 +182,11 @@ Status RunRsync(Context& context, RsyncArguments& arguments) {
   if (context.exit_code != kExitOk) return Status::Ok();
   uint64_t changes = 0;
   for (const auto& count : counts) changes += count;
+  const uint64_t removed = counts[static_cast<size_t>(EntryChange::kRemove)];
+  changes -= removed;
+  if (removed != 0 && !arguments.quiet)
+    *context.err << removed
+                 << (options.copy.dry_run ? " sources would be removed\n" : " sources were removed\n");
   if (!arguments.quiet)
     *context.err << fmt::format("{} of {} entries {}; files were compared by {}\n", changes, progress.files(),
                                 options.copy.dry_run ? "differ" : "changed",

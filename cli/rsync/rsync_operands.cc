@@ -31,7 +31,8 @@ Result<Info> RsyncOperands::Add(const std::string& source) {
   std::string below = contents ? "." : BaseName(source);
   CAIRN_ASSIGN_OR_RETURN(const Info info,
                          run_.from.Stat(contents ? base : source, contents || run_.options.follow_links));
-  run_.operands.insert(KeyOf(info));
+  CAIRN_ASSIGN_OR_RETURN(const Info link, run_.from.Stat(WithoutTrailingSlashes(source), false));
+  run_.operands.insert({KeyOf(info), KeyOf(link)});
   if (options_.relative && !options_.files_from) {
     const size_t dot = source.find("/./");
     base = dot != std::string::npos ? source.substr(0, dot + 1) : source.starts_with('/') ? "/" : "";

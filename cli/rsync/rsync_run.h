@@ -19,7 +19,7 @@
 
 namespace cairn::cli {
 
-enum class EntryChange : uint8_t { kNone, kNew, kType, kContent, kLink, kAttributes, kDelete };
+enum class EntryChange : uint8_t { kNone, kNew, kType, kContent, kLink, kAttributes, kDelete, kRemove };
 
 struct RsyncOptions {
   // By --chown and --chmod.
@@ -44,6 +44,7 @@ struct RsyncRun {
   void Fail(const Status& status) {
     using enum StatusCode;
     const bool no_room = status.code() == kNoSpace || status.code() == kQuotaExceeded;
+    if (!status.ok()) failed = true;
     if (no_room) lacked_room = true;
     // A lack of room, and files that change meanwhile, cast no doubt on which names the source has.
     if (!status.ok() && !no_room && status.code() != kFailedPrecondition) incomplete = true;
@@ -71,6 +72,7 @@ struct RsyncRun {
   // The path of a directory ends with a slash.
   const std::function<void(EntryChange, const std::string& path)> changed;
   std::set<FileKey> operands = {};  // the sources as they were named; constant once the walk has begun
+  std::atomic<bool> failed{false};
   std::atomic<bool> incomplete{false};
   std::atomic<bool> lacked_room{false};
   std::atomic<uint64_t> total_bytes{0}, copied_files{0}, copied_bytes{0};  // of regular files

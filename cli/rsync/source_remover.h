@@ -23,13 +23,23 @@ class SourceRemover {
  private:
   struct Seen {
     Seen(std::string where, const Info& info)
-        : path(std::move(where)), key(KeyOf(info)), size(info.attr.size), mtime(info.attr.mtime) {}
-    bool operator==(const Seen&) const = default;
+        : path(std::move(where)),
+          key(KeyOf(info)),
+          size(info.attr.size),
+          mtime(info.attr.mtime),
+          ctime(info.attr.ctime),
+          names(info.attr.nlink) {}
+    // The run's own links and removals of other names move the ctime too.
+    bool IsStill(const Info& now) const {
+      return key == KeyOf(now) && size == now.attr.size && mtime == now.attr.mtime &&
+             (names != now.attr.nlink || ctime == now.attr.ctime);
+    }
 
     std::string path;
     FileKey key;
     uint64_t size;
-    client::TimeSpec mtime;
+    client::TimeSpec mtime, ctime;
+    uint32_t names;
   };
 
   Status Remove(const Seen& source, const Seen& copy) const;

@@ -7,7 +7,8 @@ void TreePruner::Add(const RsyncItem& directory) {
   directories_.push_back(directory);
 }
 
-void TreePruner::Run(TreeWalk& walk) {
+void TreePruner::Run(TreeWalk& walk, uint64_t device) {
+  device_ = device;
   walk.Run([this](TreeWalk::Directory& all) {
     const MutexLock lock(mu_);
     for (const RsyncItem& each : directories_)
@@ -43,7 +44,14 @@ bool TreePruner::Protects(const std::string& path, const Info& present) const {
   return !run_.options.deletes_excluded && run_.options.filter.Excludes(path, IsDirectoryInfo(present));
 }
 
+bool TreePruner::Crosses(const RsyncItem& directory, const Info& present) const {
+  if (!run_.options.one_file_system || !run_.options.deletes || present.device == device_) return false;
+  run_.reporter.Warn(run_.to.Name(directory.destination) + ": nothing is deleted on another file system");
+  return true;
+}
+
 Status TreePruner::Prune(TreeWalk::Directory& walked, const RsyncItem& directory, const Info& earlier) {
+  if (Crosses(directory, earlier)) return Status::Ok();
   if (run_.options.deletes && !run_.incomplete) CAIRN_RETURN_IF_ERROR(CheckSourcesUnchanged(directory));
   CAIRN_ASSIGN_OR_RETURN(const std::optional<Info> now, run_.Find(directory.destination));
   if (!now || !SameFile(*now, earlier))
@@ -101,13 +109,7 @@ Status TreePruner::Empty(TreeWalk::Directory& walked, const RsyncItem& directory
             name + ": left alone, it is a volume; exclude it, or see `cairn volume remove`"};
   if (directory.path.size() > kLongestRsyncPath)
     return {StatusCode::kNameTooLong, name + ": the path is too long"};
-  if (run_.options.one_file_system) {
-    CAIRN_ASSIGN_OR_RETURN(const Info parent, run_.to.Stat(DirectoryPrefix(directory.destination), true));
-    if (parent.device != present.device) {
-      run_.reporter.Warn(name + ": left alone, it is a mount point");
-      return then(false);
-    }
-  }
+  if (Crosses(directory, present)) return then(false);
   CAIRN_RETURN_IF_ERROR(run_.MakeWritable(directory.destination, present));
   const auto left = std::make_shared<std::atomic<int64_t>>(0);
   const auto stays = [&](const Listed& entry) {

@@ -13,7 +13,8 @@ class TreePruner {
   TreePruner(RsyncRun& run, EntryUpdater& entries) : run_(run), entries_(entries) {}
 
   void Add(const RsyncItem& directory);
-  void Run(TreeWalk& walk);
+  // `device`: of the destination's top, for -x.
+  void Run(TreeWalk& walk, uint64_t device);
 
  private:
   // Counts the entries that a directory still has.
@@ -21,6 +22,7 @@ class TreePruner {
 
   Status CheckSourcesUnchanged(const RsyncItem& directory) const;
   bool Protects(const std::string& path, const Info& present) const;
+  bool Crosses(const RsyncItem& directory, const Info& present) const;
   Status Prune(TreeWalk::Directory& walked, const RsyncItem& directory, const Info& earlier);
   Status PruneEntry(TreeWalk::Directory& walked, const RsyncItem& directory, const std::string& name,
                     const Info& present);
@@ -31,6 +33,7 @@ class TreePruner {
 
   RsyncRun& run_;
   EntryUpdater& entries_;
+  uint64_t device_ = 0;
   std::atomic<uint64_t> deletes_{0};
   Mutex mu_;
   std::vector<RsyncItem> directories_ CAIRN_GUARDED_BY(mu_);

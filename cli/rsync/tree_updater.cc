@@ -19,7 +19,7 @@ void TreeUpdater::Run(RsyncItem top) {
     CAIRN_ASSIGN_OR_RETURN(top.present, run_.Find(top.destination));
     return top.is_directory() ? VisitDirectory(walked, top) : entries_.Update(top);
   });
-  pruner_.Run(walk);
+  pruner_.Run(walk, top.present.value_or(Info()).device);
   if (run_.options.copy.dry_run || run_.reporter.stopped()) return;
   const std::string directory = top.is_directory() ? top.destination : DirectoryPrefix(top.destination);
   if (!top.is_directory())

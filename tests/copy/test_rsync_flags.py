@@ -139,13 +139,15 @@ def test_mount_points_are_neither_copied_nor_emptied(copies):
     copies.make("disk/earlier")
     copies.rsync()
     (copies.back / "other").mkdir(parents=True)
-    for point in (copies.source / "disk", copies.back / "other"):
+    (copies.back / "disk").mkdir()
+    points = copies.source / "disk", copies.back / "disk", copies.back / "other"
+    for point in points:
         run("mount", "-t", "tmpfs", "none", point)
         (point / "far").touch()
     copies.rsync("-x", "--delete")
     run(*copies.program, "rsync", "-x", "--delete", copies.remote + "/", copies.back)
-    assert set(described(copies.back)) == {"disk", "disk/earlier", "other", "other/far"}
-    run("umount", copies.source / "disk", copies.back / "other")
+    assert set(described(copies.back)) == {"disk", "disk/earlier", "disk/far", "other", "other/far"}
+    run("umount", *points)
 
 
 def test_a_link_in_a_circle_ends(copies):
@@ -161,13 +163,15 @@ def test_a_source_stays_if_it_is_the_only_copy(copies):
     copies.make("late")
     (copies.source / "twin").write_text("TWIN")
     (copies.source / "large").write_bytes(os.urandom(MIB))
-    command = *copies.program, "rsync", "--remove-source-files", "--size-only", "--delete", "--bwlimit=200"
+    command = *copies.program, "rsync", "--remove-source-files", "--size-only", "--bwlimit=200"
     with subprocess.Popen([*command, f"{copies.source}/", copies.remote]) as copy:
         assert wait_until((copies.mounted / "late").exists, pause_s=0.01)
-        (copies.source / "late").write_text("written after its copy")
+        (copies.source / "late").chmod(0o600)
     assert copy.returncode == 1 and set(described(copies.source)) == {"twin", "late"}
     attempt(*command, copies.mounted / "same", copies.remote)  # onto itself
     assert set(described(copies.mounted)) == {"same", "twin", "late", "large"}
+    copies.rsync("--remove-source-files", "--size-only", "--delete", "--max-delete=0", code=1)
+    assert (copies.source / "late").exists(), "the next run would delete its copy"
 
 
 @pytest.mark.parametrize("command", ["rsync", "cp"])
