@@ -54,6 +54,7 @@ Status CheckWasCopied(const Visited& original, const ClusterPath& copy) {
   const auto found = copy.Resolve(false);
   if (!found.ok() && !LeadsNowhere(found.code())) return found.status();
   if (found.ok() && found->attr.type == original.attr.type &&
+      (found->attr.mode & 0777) == (original.attr.mode & 0777) &&
       (original.attr.type != client::FileType::kRegular ||
        (found->attr.size == original.attr.size && found->attr.mtime == original.attr.mtime))) {
     return Status::Ok();

@@ -57,6 +57,7 @@ Status EntryUpdater::Update(const RsyncItem& item) {
   if (change.code() == StatusCode::kNotFound &&
       run_.from.Stat(task.source, false).code() == StatusCode::kNotFound)
     return {StatusCode::kFailedPrecondition, run_.from.Name(task.source) + ": vanished during the copy"};
+  if (change.code() == StatusCode::kAlreadyExists && run_.options.ignore_existing) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(change.status());
   if (*change != EntryChange::kNone) run_.changed(was_directory ? EntryChange::kType : *change, item.path);
   return run_.options.removes_sources ? remover_.Add(task) : Status::Ok();

@@ -101,6 +101,7 @@ Status CompleteRsyncOptions(Context& context, RsyncArguments& arguments) {
     if (owner->has_uid) options.uid = owner->uid;
     if (owner->has_gid) options.gid = owner->gid;
   }
+  options.copy.no_clobber = options.ignore_existing;
   if (arguments.progress) context.progress_line_ms = 1'000;
   options.deletes |= arguments.compare || options.deletes_excluded;
   options.copy.dry_run |= arguments.compare;
@@ -257,8 +258,10 @@ void AddRsyncChangeFlags(CLI::App& rsync, RsyncArguments& arguments) {
       ->group("");
   for (const auto& [flags, advice] : kRefusedRsyncFlags) {
     for (const std::string& flag : CLI::detail::split(flags, ','))
-      rsync.add_flag(flag)->group("")->each([text = std::string("not supported; ") + advice](
-                                                const std::string&) { throw CLI::ValidationError(text); });
+      rsync.add_flag(flag)->group("")->each(
+          [text = flag + " is not supported; " + advice](const std::string&) {
+            throw CLI::ParseError(text, kExitUsage);
+          });
   }
 }
 

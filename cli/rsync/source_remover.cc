@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/snapshot_inodes.h"
+
 namespace cairn::cli {
 
 Status SourceRemover::Add(const CopyTask& task) {

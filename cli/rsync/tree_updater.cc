@@ -63,7 +63,14 @@ Status TreeUpdater::EnterDirectory(RsyncItem& directory) {
     if (differs.ok() && *differs) run_.changed(EntryChange::kAttributes, shown);
     // Its entries do not depend on these.
     run_.Fail(differs.status());
-    run_.Fail(run_.MakeWritable(directory.destination, *directory.present));
+    Info now = *directory.present;
+    if (differs.ok() && *differs && !run_.options.copy.dry_run) {
+      // A directory that has become private is closed before it gets new files. Its end reports any error.
+      CopyTask early = directory.Task(run_.options);
+      early.info.attr.mtime = now.attr.mtime;
+      if (EqualizeMetadata(run_.from, run_.to, early).ok()) now.attr.mode = early.info.attr.mode;
+    }
+    run_.Fail(run_.MakeWritable(directory.destination, now));
     return Status::Ok();
   }
   if (!run_.options.copy.dry_run) {

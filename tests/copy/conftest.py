@@ -1,5 +1,6 @@
 """A cluster for each file of tests, and places for each test's copies."""
 
+import contextlib
 import os
 import subprocess
 
@@ -32,12 +33,13 @@ class Copies:
         assert result.returncode == code, result.stderr
         return result
 
-    def kill_midway(self, *command):
+    @contextlib.contextmanager
+    def midway(self, *command):
         (self.source / "large").write_bytes(os.urandom(MIB))
-        slow = *self.program, *command, "--bwlimit=8", f"{self.source}/.", self.remote
+        slow = *self.program, *command, f"{self.source}/.", self.remote
         with subprocess.Popen(slow) as copy:
             assert wait_until(lambda: list(self.mounted.glob(".large.cairn-cp.*")))
-            copy.kill()
+            yield copy
 
 
 @pytest.fixture

@@ -113,7 +113,8 @@ def test_a_directory_beyond_one_listing_is_compared_too(copies):
 @pytest.mark.parametrize("command", ["rsync", "cp"])
 def test_a_later_run_removes_what_a_killed_one_left(copies, command):
     change_tree(copies.source, random.Random(1))
-    copies.kill_midway(command, "-a")
+    with copies.midway(command, "-a", "--bwlimit=8") as copy:
+        copy.kill()
     copies.rsync("-a", command=command)
     assert described(copies.mounted) == described(copies.source)
 

@@ -150,6 +150,15 @@ def test_mount_points_are_neither_copied_nor_emptied(copies):
     run("umount", *points)
 
 
+def test_a_directory_is_closed_before_it_is_filled(copies):
+    copies.rsync()
+    copies.source.chmod(0o700)
+    with copies.midway("rsync", "--ignore-existing", "--bwlimit=200") as copy:
+        assert stat.S_IMODE(copies.mounted.stat().st_mode) == 0o700
+        (copies.mounted / "large").write_text("came meanwhile")
+    assert copy.returncode == 0 and (copies.mounted / "large").read_text() == "came meanwhile"
+
+
 def test_a_link_in_a_circle_ends(copies):
     copies.make("a/x")
     (copies.source / "a/up").symlink_to("..")
@@ -189,7 +198,7 @@ def test_a_hard_link_across_volumes_is_copied(site, copies, command):
 @pytest.mark.parametrize("words, code, said", [
     (["backup@nas.invalid:data"], 2, "ssh"), (["old@host:copy"], 0, "entries changed"),
     (["backup-2027-01-01T02:00"], 0, "local path"), (["data@2027-01-01T02:00"], 0, "local path"),
-    (["--exclude=keep ", "to"], 0, "ends in a space"), (["--backup-dir=old", "to"], 2, "snapshot"),
+    (["--exclude=keep ", "to"], 0, "ends in a space"), (["--backup-dir=old", "to"], 2, "--backup-dir is"),
     (["-e", "ssh", "to"], 2, "cairn://"), (["--max-delete", "10,000", "to"], 2, "such as 10000"),
     (["--chmod=F9", "to"], 2, "not a mode"), (["--stats", "-h", "to"], 0, "files transferred: 1\n")])
 def test_what_people_type_gets_an_answer(copies, tmp_path, words, code, said):
