@@ -169,7 +169,7 @@ Status PreserveMetadata(Tree& from, const std::string& source, const client::Att
   if (what.xattrs) wanted = ReadMetadata(from, source, attr, [](const std::string&) { return true; });
   // A directory that may not be read still gets the rest.
   const bool closed = wanted.code() == StatusCode::kAccessDenied && attr.type == client::FileType::kDirectory;
-  const Status unread = wanted.status();
+  Status unread = wanted.status();
   if (what.xattrs ? closed : what.mode) wanted = ReadMetadata(from, source, attr, IsAclName);
   CAIRN_RETURN_IF_ERROR(wanted.status());
   CAIRN_ASSIGN_OR_RETURN(const Info present, to.Stat(copy, false));

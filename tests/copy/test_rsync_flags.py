@@ -15,8 +15,8 @@ from history import MIB
 from random_trees import PATTERNS, SEEDS, below, change_tree, described
 
 USER = ["setpriv", "--reuid=1", "--regid=1", "--groups=7"]
-FLAGS = ["-u", "-x", "-R", "-L", "--ignore-existing", "--existing", "--size-only", "--delete", "--delete", "-c",
-         "--delete-excluded", "--remove-source-files", "--chown=2:7", "--chown=:7", "--chmod=D750,F640",
+FLAGS = ["-u", "-x", "-R", "-L", "--ignore-existing", "--existing", "--size-only", "--delete", "--delete",
+         "-c", "--delete-excluded", "--remove-source-files", "--chown=2:7", "--chown=:7", "--chmod=D750,F640",
          "--chmod=u+rwX,go-w", "--chmod=Dg+s,o=", "-vhP", "--stats", "-rlptgoD"]
 SOURCES = [["one/"], ["one/"], ["one"], ["one/", "two/"], ["two", "one/"], ["one/a", "two/b", "one/b"]]
 
