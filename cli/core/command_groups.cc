@@ -28,9 +28,10 @@ class TaskFormatter : public CLI::Formatter {
  public:
   std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode /*mode*/) const override {
     std::vector<const CLI::App*> rest = app->get_subcommands({});
-    std::string text;
+    // Scripts read the commands from this heading to the next empty line, so the gaps have a space.
+    std::string text = "\nSubcommands:\n";
     for (const auto& [task, names] : kCommandsByTask) {
-      text += std::string("\n") + task + ":\n";
+      text += std::string(" \n") + task + ":\n";
       for (const std::string& name : CLI::detail::split(names, ' ')) {
         const auto command = std::ranges::find(rest, name, &CLI::App::get_name);
         if (command == rest.end()) continue;
@@ -38,7 +39,7 @@ class TaskFormatter : public CLI::Formatter {
         rest.erase(command);
       }
     }
-    text += "\nOther:\n";
+    text += " \nOther:\n";
     for (const CLI::App* command : rest) text += make_subcommand(command);
     return text;
   }

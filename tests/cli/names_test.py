@@ -69,8 +69,7 @@ def commands(*words):
     """Maps each command that can be run to its help page."""
     page = through_pipe("cairn", *words, "--help")[1]
     found = {} if re.search(r"(?m)^Usage: .* SUBCOMMAND$", page) else {" ".join(words): page}
-    listed = page.partition("Subcommands:\n")[2].split("\n\n")[0] if words else page
-    for word in re.findall(r"(?m)^  (\w[\w-]*)", listed):
+    for word in re.findall(r"(?m)^  ([\w-]+)", page.partition("Subcommands:\n")[2].split("\n\n")[0]):
         found.update(commands(*words, word))
     return found
 

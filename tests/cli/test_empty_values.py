@@ -33,7 +33,7 @@ def value_flags(call, command):
     page = call(f"{command} --help", check=True).stdout
     for flag in re.findall(r"(?m)^  (?:-\w,)*(--[\w-]+)\S* (?![A-Z][a-z])[A-Z]", page):
         yield command, flag
-    listed = page if command == "cairn" else page.partition("Subcommands:\n")[2].split("\n\n")[0]
+    listed = page.partition("Subcommands:\n")[2].split("\n\n")[0]
     for word in re.findall(r"(?m)^  (\w[\w-]*)", listed):
         yield from value_flags(call, f"{command} {word}")
 

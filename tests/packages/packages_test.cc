@@ -172,7 +172,7 @@ class PackagesTest : public ::testing::Test {
     // Whatever the programs can do is in their pages.
     Works(R"sh(
       man cairn | col -b > /tmp/page
-      cairn --help | awk '/^  [a-z]/ { sub(/,/, ""); print $1 }' > /tmp/commands
+      cairn --help | sed -n '/^Subcommands:/,/^$/p' | awk '/^  [a-z]/ { sub(/,/, ""); print $1 }' > /tmp/commands
       test "$(wc -l < /tmp/commands)" -gt 20
       while read -r command; do grep -q "cairn $command" /tmp/page || { echo "cairn $command is not in the page"; exit 1; }; done < /tmp/commands)sh");
     Works(R"sh(
