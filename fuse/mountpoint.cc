@@ -14,6 +14,8 @@
 #include <cstring>
 #include <fstream>
 #include <sstream>
+#include <system_error>
+#include <thread>
 
 namespace cairn::fuse {
 namespace {
@@ -45,7 +47,14 @@ std::string MountTable() {
   return text.str();
 }
 
-// Waits for a child; false if it did not end in time (it is killed then, and reaped by init's rules later).
+// In the background, because even a killed child waits for a request that its file system has begun.
+void ReapLater(pid_t pid) try {
+  std::thread([pid] { TEMP_FAILURE_RETRY(waitpid(pid, nullptr, 0)); }).detach();
+} catch (const std::system_error&) {
+  waitpid(pid, nullptr, WNOHANG);
+}
+
+// Waits for a child; false if it did not end in time, and was killed.
 bool WaitForChild(pid_t pid, int timeout_ms, int* status) {
   const int pidfd = static_cast<int>(syscall(SYS_pidfd_open, pid, 0));
   bool ended = true;
@@ -60,7 +69,8 @@ bool WaitForChild(pid_t pid, int timeout_ms, int* status) {
   }
   if (!ended) {
     kill(pid, SIGKILL);
-    return waitpid(pid, status, WNOHANG) == pid && false;
+    ReapLater(pid);
+    return false;
   }
   while (waitpid(pid, status, 0) < 0 && errno == EINTR) {
   }
