@@ -74,6 +74,7 @@ target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/cap
 target_sources(cairn_master_core PRIVATE
   feed/feed_cursor.cc feed/feed_op.cc feed/feed_service.cc feed/feed_view.cc feed/manage_feed_op.cc feed/watch_ops.cc)
 target_sources(cairn_master_core PRIVATE repair/power_cut_watch.cc requests/rollbacks_op.cc admin/admin_rollbacks.cc)
+target_sources(cairn_master_core PRIVATE health/token_findings.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_request_traits cairn_security)
 
 add_subdirectory(console)

@@ -21,6 +21,7 @@
 #include "master/health/health_watch.h"
 #include "master/health/master_findings.h"
 #include "master/health/policy_preview.h"
+#include "master/health/token_findings.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
 #include "master/rebalance/rebalancer.h"
@@ -331,6 +332,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   deps_.rollbacks.FillStatus(response);
   deps_.cold.FillStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
+  AddTokenFindings(deps_.meta, deps_.time.wall() / kNanosPerSecond, response);
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   AddFeedStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);

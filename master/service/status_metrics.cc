@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/metrics/metrics.h"
+#include "master/health/token_findings.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -333,6 +334,8 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   gauge("cairn_master_findings", "Reasons and warnings that cairn status shows", [](const StatusResponse& status) {
     return Values{Of("kind", "reason", status.reasons_size()), Of("kind", "warning", status.warnings_size())};
   });
+  gauge("cairn_master_tokens_running_out", "Join tokens for many machines that are nearly or wholly spent",
+        [](const StatusResponse& status) { return Values{One(Number(CountTokenFindings(status)))}; });
   gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });
   gauge("cairn_master_server_unreachable", "1: it is up, but its advertised address does not work", [](const StatusResponse& status) {

@@ -173,6 +173,14 @@ groups:
           summary: "No master answers"
           description: "The cluster serves nothing. Start the master, or check its disk."
 
+      - alert: CairnTokenRunsOut
+        expr: max by (job) (cairn_master_tokens_running_out) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: New machines may soon fail to join
+          description: "`cairn status` names the token. Replace it, then revoke it."
+
       - alert: CairnNeedsAttention
         expr: sum by (job) (cairn_master_findings) > 0
         for: 15m

@@ -484,3 +484,18 @@ tests:
             exp_annotations:
               summary: An S3 gateway's certificate expires within 30 days
               description: Replace tls-cert and tls-key of a.
+
+  - interval: 1m
+    input_series:
+      - series: cairn_master_tokens_running_out{job="a"}
+        values: 1x20
+      - series: cairn_master_tokens_running_out{job="b"}
+        values: 0x20
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: CairnTokenRunsOut
+        exp_alerts:
+          - exp_labels: {severity: warning, job: a}
+            exp_annotations:
+              summary: New machines may soon fail to join
+              description: "`cairn status` names the token. Replace it, then revoke it."

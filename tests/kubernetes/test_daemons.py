@@ -1,13 +1,15 @@
-"""What daemons need in containers: readiness, a memory limit, and a volume with fsGroup."""
+"""What daemons need in containers: tokens, readiness, a memory limit, and a volume with fsGroup."""
 
 import http.client
 import json
 import os
+import re
 import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 from cluster import run, wait_until
@@ -30,6 +32,34 @@ def memory_group():
         pytest.skip("this needs the memory controller of cgroup v1")
     yield group
     group.rmdir()
+
+
+def test_only_a_lasting_token_for_many_machines_is_reported_as_it_runs_out(site):
+    def notes():
+        return "".join(re.findall(r"join token \w+ (.*?):", site.cairn("status")))
+
+    def gauge():
+        groups = json.loads((site.directory / "run/metrics-targets.json").read_text())
+        address = next(each["targets"][0] for each in groups if each["labels"]["part"].startswith("master"))
+        with urlopen(f"http://{address}/metrics") as page:
+            return re.findall(rb"(?m)^cairn_master_tokens_running_out (\d+)", page.read())
+
+    for options, joins, shown in (("", 1, ""), ("--expires=7d", 1, ""), ("--uses=2", 2, ""),
+                                  ("--provisioner", 1, ""), ("--uses=3 --expires=365d", 1, ""),
+                                  ("--uses=3 --expires=365d", 2, "has 1 of 3 uses left"),
+                                  ("--uses=2 --expires=365d", 2, "is used up"),
+                                  ("--uses=9 --expires=7d", 0, "expires within 7 days"),
+                                  ("--uses=9 --expires=1s --provisioner", 0, "has expired")):
+        token = site.cairn("token", "create", "--role=host", *options.split()).strip()
+        for _ in range(joins):
+            site.cairn("join", token, "--identity", site.scratch / os.urandom(4).hex())
+        assert wait_until(lambda: notes() == shown, 20), options
+        if shown:
+            assert wait_until(lambda: gauge() == [b"1"])
+            status = site.json("status")
+            assert "token" not in str(status["warnings"] + status["reasons"]), "that changes exit codes"
+            site.cairn(*re.search("`cairn (token revoke .*?)`", str(status["notes"]))[1].split())
+    assert wait_until(lambda: gauge() == [b"0"])
 
 
 def test_readiness_follows_the_master_which_starts_again_after_fsgroup(site):
