@@ -1,16 +1,49 @@
 #include "csi/node/node.h"
 
 #include <sys/statvfs.h>
+#include <sys/xattr.h>
 
+#include <array>
 #include <cstdint>
+#include <sstream>
 #include <utility>
 
 #include "common/quantity.h"
+#include "common/quota_attribute.h"
 #include "csi/node/binds.h"
 #include "csi/rpc/capability.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::csi {
+namespace {
+
+// statfs knows what is available, but its other numbers may be those of the whole volume or cluster.
+Status MeasureVolume(const std::string& path, v1::VolumeUsage* bytes, v1::VolumeUsage* inodes) {
+  struct statvfs space{};
+  if (statvfs(path.c_str(), &space) != 0) return ErrnoStatus(errno, "statfs");
+  std::array<char, 128> text{};
+  if (getxattr(path.c_str(), kQuotaXattr, text.data(), text.size() - 1) < 0 && errno != ENODATA &&
+      errno != ENOTSUP && errno != EACCES && errno != ERANGE)
+    return ErrnoStatus(errno, kQuotaXattr);
+  std::istringstream quota(text.data());
+  const auto fill = [&](v1::VolumeUsage* usage, uint64_t scale, uint64_t total, uint64_t free,
+                        uint64_t available) {
+    uint64_t used = 0;
+    uint64_t limit = 0;
+    if (!(quota >> used >> limit)) {
+      used = (total - free) * scale;
+      limit = total * scale;
+    }
+    usage->set_total(static_cast<int64_t>(limit != 0 ? limit : used + available * scale));
+    usage->set_used(static_cast<int64_t>(used));
+    usage->set_available(static_cast<int64_t>(available * scale));
+  };
+  fill(bytes, space.f_frsize, space.f_blocks, space.f_bfree, space.f_bavail);
+  fill(inodes, 1, space.f_files, space.f_ffree, space.f_ffree);
+  return Status::Ok();
+}
+
+}  // namespace
 
 Node::Node(const std::string& name, std::string mountpoint, const LostMounts* lost, Server* server)
     : mountpoint_(std::move(mountpoint)), lost_(*lost) {
@@ -73,20 +106,13 @@ Status Node::NodeGetVolumeStats(const v1::NodeGetVolumeStatsRequest& request,
   if (!path.ok() || !fuse::FindMount(*path))
     return {StatusCode::kNotFound, "no volume is mounted at " + request.volume_path()};
   std::string why = ObstacleAt(*path);
-  struct statvfs space{};
-  if (why.empty() && statvfs(path->c_str(), &space) != 0) why = ErrnoStatus(errno, "statfs").message();
+  v1::VolumeUsage* bytes = response->add_usage();
+  v1::VolumeUsage* inodes = response->add_usage();
+  bytes->set_unit(v1::VolumeUsage::BYTES);
+  inodes->set_unit(v1::VolumeUsage::INODES);
+  if (why.empty()) why = MeasureVolume(*path, bytes, inodes).message();
   response->mutable_volume_condition()->set_abnormal(!why.empty());
   response->mutable_volume_condition()->set_message(why.empty() ? "ok" : why);
-  const auto add = [&](v1::VolumeUsage::Unit unit, uint64_t scale, uint64_t total, uint64_t free,
-                       uint64_t available) {
-    v1::VolumeUsage& usage = *response->add_usage();
-    usage.set_unit(unit);
-    usage.set_total(static_cast<int64_t>(total * scale));
-    usage.set_used(static_cast<int64_t>((total - free) * scale));
-    usage.set_available(static_cast<int64_t>(available * scale));
-  };
-  add(v1::VolumeUsage::BYTES, space.f_frsize, space.f_blocks, space.f_bfree, space.f_bavail);
-  add(v1::VolumeUsage::INODES, 1, space.f_files, space.f_ffree, space.f_ffree);
   return Status::Ok();
 }
 

@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "common/peer_errors.h"
+#include "common/quota_attribute.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/recover_op.h"
 #include "master/log/metadata_log.h"
@@ -228,6 +229,14 @@ Progress ReadOp::TryGetXattr() {
     return Reply(std::move(reply));
   }
   auto value = GetXattr(deps_.meta, op, request_.credentials());
+  // Unlike a UsageOp it recalls no writer's lease, so it can be polled.
+  if (op.name() == kQuotaXattr && value.code() == StatusCode::kNoAttribute && !IsSnapshotInode(inode)) {
+    if (const auto quotas = QuotasOfInode(deps_.meta, inode); !quotas.empty()) {
+      const proto::QuotaInfo quota = QuotaOf(deps_.meta, quotas.front());
+      value = std::to_string(quota.used_bytes()) + " " + std::to_string(quota.limits().bytes()) + " " +
+              std::to_string(quota.used_inodes()) + " " + std::to_string(quota.limits().inodes());
+    }
+  }
   if (!value.ok()) return Fail(value.status());
   reply.mutable_bytes()->set_value(*std::move(value));
   return Reply(std::move(reply));
