@@ -64,6 +64,12 @@ Status GiveToGroup(const BindSource& source, uint32_t group) {
   return ErrnoStatus(errno, "giving " + source.path + " to the fsGroup");
 }
 
+// Every bind has nosuid and nodev.
+uint64_t OptionalFlagsOf(const fuse::MountInfo& mount) {
+  return (mount.options.starts_with("ro") ? MOUNT_ATTR_RDONLY : 0) |
+         (mount.options.find(",noexec") != std::string::npos ? MOUNT_ATTR_NOEXEC : 0);
+}
+
 // The flags are set before it is attached, because a remount would not reach the kubelet's namespace.
 Status Attach(const BindSource& source, const Bind& bind) {
   if (mkdir(bind.target.c_str(), 0) != 0 && errno != EEXIST) return ErrnoStatus(errno, bind.target);
@@ -103,10 +109,15 @@ Status MakeBind(const std::string& mountpoint, const Bind& bind) {
   CAIRN_ASSIGN_OR_RETURN(const BindSource source, OpenSource(mount, bind.volume_id));
   const bool read_only = (bind.flags & MOUNT_ATTR_RDONLY) != 0;
   if (const auto present = fuse::FindMount(bind.target)) {
-    if (present->type != fuse::kMountType || present->root != source.path ||
-        present->options.starts_with("ro") != read_only)
+    if (present->type != fuse::kMountType || present->root != source.path)
       return {StatusCode::kAlreadyExists, "something else is mounted at " + bind.target};
-    if (present->device == mount.device) return Status::Ok();
+    // A bind inherits the flags of the node's mount. One that was lost may have had another noexec.
+    const bool lost = present->device != mount.device;
+    const uint64_t compared = MOUNT_ATTR_RDONLY | (lost ? 0 : MOUNT_ATTR_NOEXEC);
+    if ((OptionalFlagsOf(*present) & compared) != ((bind.flags | OptionalFlagsOf(mount)) & compared))
+      return {StatusCode::kAlreadyExists,
+              "the volume is mounted at " + bind.target + " with other flags: " + present->options};
+    if (!lost) return Status::Ok();
     CAIRN_RETURN_IF_ERROR(RemoveBind(bind.target));
   }
   if (bind.group && !read_only && !bind.volume_id.starts_with('/'))

@@ -54,6 +54,7 @@ ptrdiff_t BindsOf(const std::string& mountpoint) {
 Status KeepMount(const Programs& programs, const std::string& mountpoint, std::vector<std::string> arguments,
                  const Daemon& daemon) {
   CAIRN_RETURN_IF_ERROR(AwaitMountpoint(mountpoint, daemon));
+  CAIRN_RETURN_IF_ERROR(programs.AllowExecution());
   CAIRN_ASSIGN_OR_RETURN(std::string running, programs.InstallOwn(/*wanted=*/false));
   arguments.insert(arguments.begin(), running);
   CAIRN_ASSIGN_OR_RETURN(const pid_t pid, StartMount(std::move(arguments)));

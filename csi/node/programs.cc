@@ -2,6 +2,8 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/mount.h>
+#include <sys/statvfs.h>
 
 #include <fstream>
 #include <set>
@@ -12,6 +14,7 @@
 #include "common/durable_files.h"
 #include "common/net/socket.h"
 #include "csi/rpc/volume_id.h"
+#include "fuse/mountpoint.h"
 
 namespace cairn::csi {
 namespace {
@@ -59,6 +62,21 @@ Result<std::string> Programs::InstallOwn(bool wanted) const try {
   return (copy / kMountProgram).string();
 } catch (const fs::filesystem_error& error) {
   return Status(StatusCode::kIoError, error.what());
+}
+
+Status Programs::AllowExecution() const {
+  struct statvfs system{};
+  if (statvfs(directory_.c_str(), &system) != 0) return ErrnoStatus(errno, directory_.string());
+  if ((system.f_flag & ST_NOEXEC) == 0) return Status::Ok();
+  // In a pod the state directory is a mount of its own. A change of its flags, unlike a new bind, does not
+  // reach the node. Any wider mount is not the driver's to change.
+  const fs::path state = directory_.parent_path();
+  const fs::path top = !fuse::FindMount(directory_) && fuse::FindMount(state) ? state : directory_;
+  mount_attr wanted{.attr_clr = MOUNT_ATTR_NOEXEC};
+  if ((fuse::FindMount(top) || mount(top.c_str(), top.c_str(), nullptr, MS_BIND, nullptr) == 0) &&
+      mount_setattr(AT_FDCWD, top.c_str(), 0, &wanted, sizeof wanted) == 0)
+    return Status::Ok();
+  return ErrnoStatus(errno, "lifting noexec from " + top.string() + " (or choose another stateDirectory)");
 }
 
 std::string Programs::Wanted() const {

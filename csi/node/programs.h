@@ -20,6 +20,8 @@ class Programs {
   // Copies the cairn-mount beside this program, with its libraries, and returns the copy. With `wanted`, it
   // is the one that should run.
   Result<std::string> InstallOwn(bool wanted) const;
+  // Lets the copies run although their file system is mounted noexec, as /var is on hardened nodes.
+  Status AllowExecution() const;
   // Empty if there is none.
   std::string Wanted() const;
   // Keeps the wanted one too.
