@@ -128,17 +128,18 @@ void AddRegistration(const Flags& flags, Server* server) {
 
 // Returns only an error of its start. At the end it waits for nothing, since all work can be taken up again.
 Status ServeCalls(const Flags& flags, Server& server, metrics::Registry& registry, Daemon& daemon,
-                  const std::function<Status()>& upkeep) {
+                  const std::vector<std::function<Status()>>& upkeeps) {
   AddIdentity(flags, &server);
   CAIRN_RETURN_IF_ERROR(server.Start(flags.socket));
   CAIRN_ASSIGN_OR_RETURN(const auto endpoint, metrics::Endpoint::Start(flags.metrics, registry));
-  const std::jthread keeper([&] {
+  const auto repeat = [](const std::function<Status()>& upkeep) {
     for (std::string last;; std::this_thread::sleep_for(std::chrono::seconds(5))) {
       const std::string problem = upkeep().message();
       if (std::exchange(last, problem) != problem && !problem.empty())
         CAIRN_LOG(Warning, "{}", EscapeLine(problem));
     }
-  });
+  };
+  for (const auto& upkeep : upkeeps) std::thread(repeat, upkeep).detach();
   CAIRN_LOG(Info, "serving the {} of driver {} at {}", flags.part, flags.driver, flags.socket);
   daemon.WaitForShutdown();
   unlink(flags.socket.c_str());
@@ -166,7 +167,8 @@ Status RunController(Flags& flags, Daemon& daemon) {
   Server server(&registry);
   Controller controller(&catalog, flags.volume, &server);
   flags.metrics.obstacle = [&] { return client->Stats().state == "connected" ? "" : "no master"; };
-  return ServeCalls(flags, server, registry, daemon, [&] { return Tidy(catalog); });
+  return ServeCalls(flags, server, registry, daemon,
+                    {[&] { return TidyDeleted(catalog); }, [&] { return TidyCuts(catalog); }});
 }
 
 Status RunNode(Flags& flags, Daemon& daemon) {
@@ -184,7 +186,7 @@ Status RunNode(Flags& flags, Daemon& daemon) {
   Node node(flags.node.node, flags.state + "/mount", &lost, &server);
   AddRegistration(flags, &server);
   flags.metrics.obstacle = [&] { return ObstacleAt(flags.state + "/mount"); };
-  return ServeCalls(flags, server, registry, daemon, [&] { return lost.Check(); });
+  return ServeCalls(flags, server, registry, daemon, {[&] { return lost.Check(); }});
 }
 
 Status RunMount(Flags& flags, Daemon& daemon) {

@@ -22,6 +22,10 @@ constexpr std::chrono::seconds kCloneWait{3};  // well within the sidecars' time
 }  // namespace
 
 Status Builder::Build(StoredItem& stored) {
+  if (stored.order.given_up)
+    return {
+        StatusCode::kFailedPrecondition,
+        stored.item.Path() + " was given up after failing for an hour: delete it, and take a new snapshot"};
   // Tells the janitor that it is still wanted.
   CAIRN_RETURN_IF_ERROR(catalog_.client().SetAttr({}, stored.item.inode, {.mtime_now = true}).status());
   std::shared_future<Status> clone;
@@ -48,7 +52,7 @@ void Builder::Forget(const Item& item) {
   clones_.erase(item.inode);
 }
 
-Status Builder::Prepare(StoredItem& stored) const {
+Status Builder::Prepare(StoredItem& stored) {
   Order& order = stored.order;
   if (!order.policy.empty()) {
     CAIRN_ASSIGN_OR_RETURN(const client::Policy policy, cli::ParsePolicy(order.policy, {}));
@@ -60,19 +64,20 @@ Status Builder::Prepare(StoredItem& stored) const {
   }
   if (order.source.empty() || order.cut_unix_seconds != 0) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const Item source, ParseItemId(order.source, order.source_shelf));
+  CAIRN_ASSIGN_OR_RETURN(const StoredItem original, catalog_.Find(source));
+  order.content = original.content;
   // Under another policy, a snapshot would copy or warm the chunks that they share.
   if (stored.item.shelf == kSnapshots) {
-    CAIRN_RETURN_IF_ERROR(catalog_.Find(source).status());
     CAIRN_ASSIGN_OR_RETURN(const client::PolicyPair policy, catalog_.client().GetPolicy({}, source.inode));
     CAIRN_RETURN_IF_ERROR(catalog_.client().SetPolicy({}, stored.item.inode, policy.own).status());
   }
-  CAIRN_RETURN_IF_ERROR(TakeCut(catalog_, source.volume, stored.item));
+  CAIRN_RETURN_IF_ERROR(room_.Run(stored, [&] { return TakeCut(catalog_, source.volume, stored.item); }));
   order.cut_unix_seconds = time(nullptr);
   return catalog_.Store(stored);
 }
 
 // Each attempt has a directory of its own, so one of a controller that was given up for dead spoils nothing.
-Status Builder::Clone(const StoredItem& stored) const {
+Status Builder::Clone(const StoredItem& stored) {
   client::Client& client = catalog_.client();
   const Item& item = stored.item;
   CAIRN_ASSIGN_OR_RETURN(const auto earlier, client.ReadDirectory({}, item.inode, 0, 100, false));
@@ -84,9 +89,12 @@ Status Builder::Clone(const StoredItem& stored) const {
   const std::string attempt = "unfinished-" + Uuid::Random().ToString();
   const std::string path = item.Path() + "/" + attempt;
   cli::Progress progress({.out = &std::cerr, .err = &std::cerr}, /*quiet=*/true, "cloned");
-  Status made = cli::TreeCloner(*cli::MakeClusterTree(&client, {}),
-                                {&client, {}, source.Path(CutName(item)) + "/" + kData}, path, progress)
-                    .Run();
+  // Checked again: it may have waited for a worker, or be a later attempt.
+  Status made = room_.Run(stored, [&] {
+    return cli::TreeCloner(*cli::MakeClusterTree(&client, {}),
+                           {&client, {}, source.Path(CutName(item)) + "/" + kData}, path, progress)
+        .Run();
+  });
   if (made.ok()) made = client::SyncTree(client, {}, path);
   if (made.ok() && item.shelf == kClaims)
     made = catalog_.Limit(stored);  // last: the source may exceed its own

@@ -10,6 +10,7 @@
 #include "common/mutex.h"
 #include "common/worker_pool.h"
 #include "csi/controller/catalog.h"
+#include "csi/controller/room.h"
 
 namespace cairn::csi {
 
@@ -23,11 +24,12 @@ class Builder {
   void Forget(const Item& item);
 
  private:
-  Status Prepare(StoredItem& stored) const;
-  Status Clone(const StoredItem& stored) const;
+  Status Prepare(StoredItem& stored);
+  Status Clone(const StoredItem& stored);
   Status Progress(const Item& item) const;
 
   const Catalog& catalog_;
+  Room room_{&catalog_.client()};
   Mutex mu_;
   std::map<InodeId, std::shared_future<Status>> clones_ CAIRN_GUARDED_BY(mu_);
   WorkerPool workers_{"clone", WorkerPool::OnDemand{4}};

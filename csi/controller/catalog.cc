@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "client/objects/objects.h"
@@ -11,14 +12,18 @@
 namespace cairn::csi {
 
 // NOLINTNEXTLINE(misc-use-internal-linkage)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Amount, bytes, inodes)
+// NOLINTNEXTLINE(misc-use-internal-linkage)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order, name, source, source_shelf, policy, bytes, inodes,
-                                                cut_unix_seconds, owner, reported)
+                                                cut_unix_seconds, owner, reported, content,
+                                                failed_unix_seconds, given_up)
 
 namespace {
 
 using Step = proto::TransactionStep;
 
 constexpr char kOrderAttribute[] = "user.csi";
+constexpr int64_t kGiveUpAfterSeconds = 3600;
 
 Result<Order> ParseOrder(const std::string& text) {
   try {
@@ -93,11 +98,16 @@ Result<StoredItem> Catalog::Find(Item item) const {
     CAIRN_ASSIGN_OR_RETURN(stored.order, ParseOrder(*text));
   }
   CAIRN_ASSIGN_OR_RETURN(const client::TreeUsage usage,
-                         client_.GetUsage({}, item.inode, {.with_quotas = true}));
+                         client_.GetUsage({}, item.inode, {.with_quotas = true, .alone = true}));
+  // With hard links there are no exact totals. A claim has its quota's, and a snapshot never changes.
+  if (item.shelf == kSnapshots) stored.content = stored.order.content;
   if (!usage.quotas.empty() && usage.quotas.front().inode == item.inode) {
     stored.order.bytes = usage.quotas.front().limit_bytes;
     stored.order.inodes = usage.quotas.front().limit_inodes;
+    stored.content = {usage.quotas.front().used_bytes,
+                      std::max<uint64_t>(usage.quotas.front().used_inodes, 1) - 1};
   }
+  if (usage.exact) stored.content = ContentOf(usage);
   return stored;
 }
 
@@ -137,6 +147,15 @@ Status Catalog::Abandon(const StoredItem& stored) const {
   CAIRN_ASSIGN_OR_RETURN(const Step step, DiscardStep(*this, stored.item, ""));
   const Status removed = CommitOn(*this, stored.item, {unfinished, step});
   return removed.code() == StatusCode::kConflict ? Status::Ok() : removed;
+}
+
+Status Catalog::Fail(StoredItem stored) const {
+  Order& order = stored.order;
+  if (!order.reported) return Abandon(stored);
+  if (order.given_up) return Status::Ok();
+  if (order.failed_unix_seconds == 0) order.failed_unix_seconds = time(nullptr);
+  order.given_up = time(nullptr) - order.failed_unix_seconds >= kGiveUpAfterSeconds;
+  return Store(stored);
 }
 
 Status Catalog::Discard(const Item& item, const std::string& entry) const {

@@ -11,6 +11,17 @@
 
 namespace cairn::csi {
 
+// As quotas count.
+struct Amount {
+  uint64_t bytes = 0;
+  uint64_t inodes = 0;
+};
+
+// From the exact totals of an item's directory, without that directory.
+inline Amount ContentOf(const client::TreeUsage& usage) {
+  return {usage.allocated_bytes, usage.files + usage.directories - 1};
+}
+
 // What an item was asked to be. Stored as JSON in its attribute user.csi.
 struct Order {
   bool Repeats(const Order& other) const {
@@ -23,15 +34,19 @@ struct Order {
   std::string policy;
   uint64_t bytes = 0;  // 0: no limit
   uint64_t inodes = 0;
-  int64_t cut_unix_seconds = 0;  // when the source's state was fixed
-  std::string owner;             // NAMESPACE/NAME, for people
-  bool reported = false;         // Kubernetes has learned its id and instant before it was ready
+  int64_t cut_unix_seconds = 0;     // when the source's state was fixed
+  std::string owner;                // NAMESPACE/NAME, for people
+  bool reported = false;            // Kubernetes has learned its id and instant before it was ready
+  Amount content;                   // of the source at that instant; 0: unknown
+  int64_t failed_unix_seconds = 0;  // of the first final error after it was reported
+  bool given_up = false;            // its cut may be gone, so it can only be deleted
 };
 
 struct StoredItem {
   Item item;
   Order order;  // with the present quota; without a name if its creation was cut short
   bool ready = false;
+  Amount content;
 };
 
 class Catalog {
@@ -54,6 +69,9 @@ class Catalog {
   Status Abandon(const StoredItem& stored) const;
   // The same for an entry of its directory.
   Status Discard(const Item& item, const std::string& entry) const;
+  // After a final error. A reported item must keep its id and instant, so it stays. It is given up an hour
+  // after its first, because its cut holds on to everything that the volume deletes.
+  Status Fail(StoredItem stored) const;
 
  private:
   Result<InodeId> Directory(InodeId parent, const std::string& name, bool create) const;

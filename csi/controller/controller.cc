@@ -101,7 +101,7 @@ Status Controller::Make(const Item& item, const Order& order, const v1::Capacity
   return busy_.Run(item.Path(), [&]() -> Status {
     CAIRN_ASSIGN_OR_RETURN(*made, FindOrBegin(item, order, range));
     Status built = made->ready ? Status::Ok() : builder_.Build(*made);
-    if (IsFinal(built.code())) CAIRN_RETURN_IF_ERROR(catalog_.Abandon(*made));
+    if (IsFinal(built.code())) CAIRN_RETURN_IF_ERROR(catalog_.Fail(*made));
     if (built.code() == StatusCode::kBusy && item.shelf == kSnapshots && made->order.cut_unix_seconds != 0 &&
         !std::exchange(made->order.reported, true))
       CAIRN_RETURN_IF_ERROR(catalog_.Store(*made));

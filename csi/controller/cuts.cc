@@ -26,12 +26,17 @@ Result<proto::SnapshotReply> CallVolume(const Catalog& catalog, const std::strin
   }
 }
 
-Status AbandonTarget(const Catalog& catalog, InodeId target) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string path, catalog.client().ShownPath(target));
+// Whether a target that exists and is not ready will never be.
+Result<bool> SettleUnfinished(const Catalog& catalog, const client::Attributes& target) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string path, catalog.client().ShownPath(target.inode));
   CAIRN_ASSIGN_OR_RETURN(const auto names, ParseStaticId(path));
-  if (names.size() != 4 || (names[2] != kClaims && names[2] != kSnapshots)) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const StoredItem stored, catalog.Find({names[0], names[2], names[3], target}));
-  return catalog.Abandon(stored);
+  if (names.size() != 4 || names[1] != kDriverDirectory) return false;
+  if (names[2] != kClaims && names[2] != kSnapshots) return names[2] == kDeleted;
+  CAIRN_ASSIGN_OR_RETURN(const StoredItem stored, catalog.Find({names[0], names[2], names[3], target.inode}));
+  if (target.mtime.seconds < time(nullptr) - kForgottenAfterSeconds &&
+      (!stored.order.reported || stored.order.failed_unix_seconds != 0))
+    CAIRN_RETURN_IF_ERROR(catalog.Fail(stored));
+  return stored.order.given_up;
 }
 
 // Whether the cut can go. A forgotten target is abandoned, which lets it go in a later round.
@@ -45,9 +50,8 @@ bool Settle(const Catalog& catalog, const std::string& name) {
   const Result<client::Entry> entry = client.GetAttr({}, target);
   if (!entry.ok()) return entry.code() == StatusCode::kStaleHandle || entry.code() == StatusCode::kNotFound;
   if (entry->attr.nlink == 0 || client.Lookup({}, target, kData).ok()) return true;
-  if (entry->attr.mtime.seconds < time(nullptr) - kForgottenAfterSeconds)
-    (void)AbandonTarget(catalog, target);
-  return false;
+  const Result<bool> ended = SettleUnfinished(catalog, entry->attr);
+  return ended.ok() && *ended;
 }
 
 }  // namespace
@@ -67,12 +71,13 @@ Status RemoveSpentCuts(const Catalog& catalog, const std::string& volume) {
   proto::SnapshotRequest request;
   request.mutable_list();
   CAIRN_ASSIGN_OR_RETURN(const proto::SnapshotReply reply, CallVolume(catalog, volume, request));
+  Status failure;
   for (const proto::SnapshotInfo& snapshot : reply.list().snapshots()) {
     if (snapshot.held() || !Settle(catalog, snapshot.record().name())) continue;
     request.mutable_remove()->set_id(snapshot.record().id());
-    CAIRN_RETURN_IF_ERROR(CallVolume(catalog, volume, request).status());
+    if (const auto removed = CallVolume(catalog, volume, request); !removed.ok()) failure = removed.status();
   }
-  return Status::Ok();
+  return failure;
 }
 
 }  // namespace cairn::csi

@@ -12,7 +12,7 @@ namespace cairn::csi {
 std::string CutName(const Item& target);
 // Succeeds if it exists.
 Status TakeCut(const Catalog& catalog, const std::string& volume, const Item& target);
-// Those whose target is ready or gone. Abandons a target that nobody has asked for in an hour.
+// Those whose target is ready, deleted or given up. Abandons a target that nobody has asked for in an hour.
 Status RemoveSpentCuts(const Catalog& catalog, const std::string& volume);
 
 }  // namespace cairn::csi

@@ -41,21 +41,16 @@ class Eraser final : public cli::TreeVisitor {
   const cli::ClusterPath& shelf_;
 };
 
-Status TidyVolume(const Catalog& catalog, const std::string& volume) {
-  const Result<InodeId> shelf = catalog.Shelf(volume, kDeleted);
-  if (!shelf.ok() || !catalog.client().Access({}, *shelf, W_OK).ok())
-    return Status::Ok();  // unused, or a mirror
-  CAIRN_ASSIGN_OR_RETURN(const client::Entry top, catalog.client().GetAttr({}, *shelf));
+Status EraseInVolume(const Catalog& catalog, const std::string& volume) {
+  CAIRN_ASSIGN_OR_RETURN(const InodeId shelf, catalog.Shelf(volume, kDeleted));
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry top, catalog.client().GetAttr({}, shelf));
   const cli::ClusterPath where{&catalog.client(), {}, Item{volume, kDeleted}.Path()};
   Eraser eraser(&where);
   CAIRN_RETURN_IF_ERROR(cli::WalkTree(where, {}, kDeleted, top.attr, eraser, cli::WalkDetail::kNames));
-  CAIRN_RETURN_IF_ERROR(RemoveSpentCuts(catalog, volume));
   return eraser.failure;
 }
 
-}  // namespace
-
-Status Tidy(const Catalog& catalog) {
+Status InUsedVolumes(const Catalog& catalog, Status (*tidy)(const Catalog&, const std::string&)) {
   Status failure;
   for (uint64_t cursor = 0;;) {
     CAIRN_ASSIGN_OR_RETURN(const auto page,
@@ -64,9 +59,16 @@ Status Tidy(const Catalog& catalog) {
     for (const client::DirectoryEntry& entry : page) {
       cursor = entry.cursor;
       if (entry.type != client::FileType::kDirectory) continue;
-      if (Status tidied = TidyVolume(catalog, entry.name); !tidied.ok()) failure = std::move(tidied);
+      const Result<InodeId> shelf = catalog.Shelf(entry.name, kDeleted);
+      if (!shelf.ok() || !catalog.client().Access({}, *shelf, W_OK).ok()) continue;  // unused, or a mirror
+      if (Status tidied = tidy(catalog, entry.name); !tidied.ok()) failure = std::move(tidied);
     }
   }
 }
+
+}  // namespace
+
+Status TidyDeleted(const Catalog& catalog) { return InUsedVolumes(catalog, EraseInVolume); }
+Status TidyCuts(const Catalog& catalog) { return InUsedVolumes(catalog, RemoveSpentCuts); }
 
 }  // namespace cairn::csi

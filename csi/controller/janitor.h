@@ -1,4 +1,4 @@
-// Frees deleted claims and snapshots, and the cuts that a killed controller has left.
+// Frees deleted claims and snapshots, and the cuts that no clone needs any more.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -8,6 +8,8 @@
 namespace cairn::csi {
 
 // In every volume that the driver has used. Goes on after a failure, and returns the last.
-Status Tidy(const Catalog& catalog);
+Status TidyDeleted(const Catalog& catalog);
+// The same for cuts, which must not wait the hours that erasing a large claim takes.
+Status TidyCuts(const Catalog& catalog);
 
 }  // namespace cairn::csi

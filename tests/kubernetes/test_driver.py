@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -56,6 +57,16 @@ class Site(History):
     def stats(self, target):
         return self.node.call("NodeGetVolumeStats", volume_id="any", volume_path=str(target))
 
+    def snapshot(self, name, volume):
+        return self.controller.call("CreateSnapshot", name=name, source_volume_id=volume).snapshot
+
+    def leave_room(self, unit, amount):
+        """Limits all claims together."""
+        assert wait_until(lambda: not os.listdir(self.top / "csi/deleted"))
+        self.cairn("quota", "set", "/v/csi", f"--{unit}={1 << 40}")
+        used = self.json("quota", "get", "/v/csi")["quotas"][0][f"used_{unit}"]
+        self.cairn("quota", "set", "/v/csi", f"--{unit}={used + amount}")
+
     def mount_pid(self):
         return int(run("pgrep", "-P", str(self.keeper.process.pid), "cairn-mount"))
 
@@ -78,6 +89,12 @@ def site(running):
     yield running
     for name in os.listdir(running.scratch / "pods"):
         running.unpublish(name)
+
+
+@pytest.fixture
+def limited(site):
+    yield site
+    site.cairn("quota", "remove", "/v/csi")
 
 
 def test_a_claim_is_shared_limited_expanded_and_freed(site):
@@ -193,6 +210,131 @@ def test_a_refused_or_forgotten_clone_leaves_no_snapshot_of_the_volume(site):
     assert not item.exists()
     for name in ("wanted", "reported"):
         item.with_name(name).rmdir()
+
+
+@pytest.mark.parametrize("unit, needed, linked",
+                         [("bytes", 2 * MIB, False), ("inodes", 6, False), ("bytes", 2 * MIB, True)])
+def test_a_copy_that_cannot_fit_takes_no_room_and_one_that_just_fits_is_made(limited, unit, needed, linked):
+    site, name = limited, f"{unit}-{linked}"
+    volume = site.controller.create(name)
+    top = site.publish(volume, name)
+    for number in range(4):
+        (top / str(number)).write_bytes(os.urandom(MIB // 2))
+    if linked:
+        os.link(top / "0", top / "link")
+    site.leave_room(unit, needed)
+    assert wait_until(lambda: site.snapshot(name, volume).ready_to_use)
+    restore = {"snapshot": {"snapshot_id": site.snapshot(name, volume).snapshot_id}}
+    for call, *arguments in ((site.snapshot, volume), (site.controller.create, 8 * MIB, restore)):
+        site.leave_room(unit, needed - 1)
+        assert outcome(call, "unfit", *arguments).startswith("FAILED_PRECONDITION")
+        assert not list(site.top.glob("csi/deleted/unfit.*/*"))
+        assert "csi-cut" not in site.cairn("snapshot", "list", "/v")
+
+
+def test_of_snapshots_that_do_not_fit_together_one_is_made(limited):
+    site, volume = limited, limited.controller.create("nightly")
+    top = site.publish(volume, "nightly")
+    for number in range(400):
+        os.mknod(top / str(number))
+    site.leave_room("inodes", 500)
+    with ThreadPoolExecutor() as pool:
+        answers = list(pool.map(lambda name: outcome(site.snapshot, name, volume), ("n1", "n2", "n3")))
+    assert "OK" in answers and wait_until(lambda: list(site.top.glob("csi/snapshots/n?/data")))
+    assert wait_until(lambda: "csi-cut" not in site.cairn("snapshot", "list", "/v"))
+
+
+@pytest.mark.parametrize("end", ["room", "repeated", "forgotten"])
+def test_a_reported_snapshot_that_fails_keeps_its_instant_for_an_hour(limited, end):
+    def amend(**fields):
+        os.setxattr(item, "user.csi", json.dumps(json.loads(os.getxattr(item, "user.csi")) | fields).encode())
+
+    site, volume, item = limited, limited.controller.create(end), limited.top / "csi/snapshots" / end
+    file = site.publish(volume, end) / "f"
+    file.write_bytes(os.urandom(MIB))
+    item.mkdir(parents=True)
+    os.setxattr(item, "user.csi", b"{}")
+    amend(name=end, source=volume, source_shelf="claims", cut_unix_seconds=1, reported=True)
+    cut = f"csi-cut-{item.stat().st_ino}"
+    site.cairn("snapshot", "create", "/v", cut)
+    file.write_text("newer")
+    site.leave_room("bytes", 4096)
+    assert wait_until(lambda: "quota" in outcome(site.snapshot, end, volume))
+    if end == "room":
+        site.leave_room("bytes", MIB)
+        assert wait_until(lambda: site.snapshot(end, volume).ready_to_use)
+        assert (item / "data/f").stat().st_size == MIB
+        return
+    amend(failed_unix_seconds=int(time.time()) - 3600)
+    if end == "repeated":
+        assert wait_until(lambda: "quota" in outcome(site.snapshot, end, volume))
+    else:
+        os.utime(item, (0, 0))
+    assert wait_until(lambda: cut not in site.cairn("snapshot", "list", "/v"), 40)
+    site.leave_room("bytes", MIB)
+    assert re.match("FAILED_PRECONDITION.*given up", outcome(site.snapshot, end, volume))
+    site.controller.call("DeleteSnapshot", snapshot_id=f"v:{end}:{item.stat().st_ino:x}")
+    assert not item.exists()
+
+
+def test_a_cut_does_not_wait_until_its_target_is_erased(site):
+    item = site.top / "csi/deleted/never-erased"
+    item.mkdir(parents=True)
+    cut = f"csi-cut-{item.stat().st_ino}"
+    site.cairn("snapshot", "create", "/v", cut)
+    gone = wait_until(lambda: cut not in site.cairn("snapshot", "list", "/v"), 40)
+    item.rmdir()
+    assert gone
+
+
+def test_a_claim_reports_its_own_usage_in_a_fuller_volume(limited):
+    own, other = (limited.publish(limited.controller.create(name), name) for name in ("own", "neighbour"))
+    for top in (own, other):
+        (top / "f").write_bytes(os.urandom(MIB))
+    os.link(own / "f", own / "link")
+    os.setxattr(own, "user.mark", b"1")
+    limited.leave_room("bytes", 2 * MIB)
+    space, inodes = limited.stats(own).usage
+    assert (space.total, space.used, space.available, inodes.used) == (8 * MIB, MIB, 2 * MIB, 3)
+    assert inodes.total == inodes.used + inodes.available and os.listxattr(own) == ["user.mark"]
+
+
+def test_publishing_again_with_other_flags_is_refused(site):
+    volume = site.controller.create("flags")
+    kinds = [SHARED | {"mount": {"mount_flags": each}} for each in ([], ["ro"], ["noexec"], ["ro", "noexec"])]
+    for number, first in enumerate(kinds):
+        site.publish(volume, str(number), first)
+        for second in kinds:
+            answer = outcome(site.publish, volume, str(number), second)
+            assert answer.startswith("OK" if first == second else "ALREADY_EXISTS")
+
+
+@pytest.mark.parametrize("below", [".", "lib/cairn"])
+def test_the_mount_starts_from_a_noexec_file_system(site, tmp_path, below):
+    run("mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", tmp_path)
+    line = [site.binaries / "cairn-csi", "mount", "--state", tmp_path / below,
+            "--identity", site.scratch / "node"]
+    try:
+        for _ in range(2):
+            with subprocess.Popen(line) as keeper:
+                wait_until(lambda: os.path.isdir(tmp_path / below / "mount/v") or keeper.poll() is not None)
+                keeper.terminate()
+            assert keeper.returncode == 0
+        assert Path("/proc/self/mounts").read_text().count(str(tmp_path)) == (1 if below == "." else 2)
+        assert below == "." or os.statvfs(tmp_path).f_flag & os.ST_NOEXEC
+    finally:
+        run("umount", "--lazy", tmp_path)
+
+
+def test_a_probe_that_times_out_leaves_no_zombie(site):
+    top = site.publish(site.controller.create("probed"), "probed")
+    site.freeze(site.mount_pid())
+    try:
+        with ThreadPoolExecutor() as pool:
+            assert all(each.volume_condition.abnormal for each in pool.map(site.stats, [top] * 5))
+    finally:
+        os.kill(site.mount_pid(), signal.SIGCONT)
+    assert wait_until(lambda: not attempt("pgrep", "-P", str(site.node.process.pid)).stdout, 20)
 
 
 def test_an_open_file_outlasts_an_upgrade_and_a_request_to_stop(site, binaries):
