@@ -3,6 +3,7 @@
 #include "client/files/master_calls.h"
 #include "client/ops/open_ops.h"
 #include "client/ops/sync_ops.h"
+#include "client/session/session.h"
 #include "client/transactions/transaction_client.h"
 #include "proto/cairn/objects.pb.h"
 #include "proto/cairn/transactions.pb.h"
@@ -16,6 +17,8 @@ Status Objects::Query(const Caller& caller, const proto::ObjectRequest& request,
   if (reply->ParseFromString(answer.objects())) return Status::Ok();
   return {StatusCode::kMalformed, "the master's reply cannot be decoded"};
 }
+
+int64_t Objects::NowUnixSeconds() const { return session_->master_clock()->WallNanos() / 1'000'000'000; }
 
 Result<Created> Objects::Stage(const Caller& caller, InodeId directory, Staging staging) {
   return opens_->CreateStaged(caller, directory, staging);

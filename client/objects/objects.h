@@ -27,6 +27,8 @@ class Objects {
       : session_(session), master_(master), opens_(opens), syncs_(syncs) {}
 
   Status Query(const Caller& caller, const proto::ObjectRequest& request, proto::ObjectReply* reply);
+  // By the master's clock, which the times of files follow.
+  int64_t NowUnixSeconds() const;
 
   // A file without a name, under the policy and quotas of `directory`.
   Result<Created> Stage(const Caller& caller, InodeId directory, Staging staging);

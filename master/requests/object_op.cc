@@ -54,7 +54,7 @@ Result<proto::ObjectReply> ObjectOp::Query() {
   CAIRN_RETURN_IF_ERROR(asking.Check(call_.root(), Need::kRead));
   if (call_.root() != kRootInode.value() && !VolumeById(deps_.meta, call_.root()))
     return Status(StatusCode::kNotFound, "the volume does not exist");
-  if (call_.public_bucket() != 0)
+  if (call_.public_bucket() != 0 || call_.has_parts_directories())
     CAIRN_RETURN_IF_ERROR(CheckServesS3(asking.session.principal, asking.session.rights));
   if (call_.stat().inode() != 0) CAIRN_RETURN_IF_ERROR(asking.Check(call_.stat().inode(), Need::kRead));
   return QueryObjects(deps_.meta, call_, request_.credentials());

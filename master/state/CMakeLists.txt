@@ -20,5 +20,6 @@ cairn_library(cairn_master_state
           streams/roll_forward.cc streams/staging.cc streams/staging_checks.cc streams/wanted_tree.cc
           tenants/fsck_usage.cc tenants/metadata_allowance.cc tenants/quotas.cc tenants/usage_ledger.cc
           tenants/usage_records.cc tenants/volumes.cc
-          transactions/object_lister.cc transactions/objects.cc transactions/path_walker.cc transactions/queues.cc
+          transactions/object_lister.cc transactions/objects.cc transactions/parts_directories.cc
+          transactions/path_walker.cc transactions/queues.cc
   DEPS cairn_meta_txn cairn_proto cairn_replication cairn_common)

@@ -339,7 +339,7 @@ void MarkModified(Context& c, InodeId inode) {
   DropContentTag(c, inode);
   Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
   if (!file.ok()) return;
-  *file->mutable_mtime() = c.now();
+  c.MarkWritten(&*file);
   c.Touch(&*file);
   SaveInode(&c.txn(), inode, *file);
   c.effects().inodes.push_back(inode);

@@ -53,6 +53,11 @@ void Context::TouchKeeping(proto::InodeRecord* record, uint64_t kept_bytes) cons
   if (IsRegular(*record)) Explain(record->generation(), kept_bytes, UINT64_MAX, record->mutable_history());
 }
 
+void Context::MarkWritten(proto::InodeRecord* file) const {
+  *file->mutable_mtime() = now();
+  file->set_written_seconds(now().seconds());
+}
+
 void Context::Claim(proto::InodeRecord* record) const {
   if (IsDirectory(*record) && record->xattrs() > 0 && session() && !of_gateway_) record->set_claimed(true);
 }

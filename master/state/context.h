@@ -44,6 +44,8 @@ class Context {
   void TouchEntries(proto::InodeRecord* directory) const;
   // As Touch, for a change that leaves a file's bytes below `kept_bytes` as they are.
   void TouchKeeping(proto::InodeRecord* record, uint64_t kept_bytes = UINT64_MAX) const;
+  // The times of a file whose content changes now.
+  void MarkWritten(proto::InodeRecord* file) const;
   // Keeps S3 from pruning a directory, unless this is a step of S3 itself.
   void Claim(proto::InodeRecord* record) const;
   void set_of_gateway(bool of_gateway) { of_gateway_ = of_gateway; }

@@ -17,6 +17,7 @@
 #include "master/state/tenants/usage_ledger.h"
 #include "master/state/transactions/queues.h"
 #include "master/state/trash.h"
+#include "master/state/transactions/parts_directories.h"
 
 namespace cairn::master {
 namespace {
@@ -26,18 +27,20 @@ namespace {
 // (docs/decisions/directory-cursors.md).
 constexpr uint64_t kFirstEntry = 1ull << 62;
 
-void PutEntry(Context& c, InodeId directory, std::string_view name, uint64_t entry, InodeId inode,
+void PutEntry(Context& c, const Directory& directory, std::string_view name, uint64_t entry, InodeId inode,
               proto::FileType type) {
   proto::DentryRecord dentry;
   dentry.set_inode(inode.value());
   dentry.set_type(type);
   dentry.set_entry(entry);
-  Save(&c.txn(), Family::kDentries, keys::Dentry(directory, name), dentry);
+  dentry.set_named_seconds(c.now().seconds());
+  Save(&c.txn(), Family::kDentries, keys::Dentry(directory.inode, name), dentry);
+  IndexPartsDirectory(c, directory, name);
   proto::DirIndexRecord index;
   index.set_name(std::string(name));
   index.set_inode(inode.value());
   index.set_type(type);
-  Save(&c.txn(), Family::kDirIndex, keys::DirIndex(directory, entry), index);
+  Save(&c.txn(), Family::kDirIndex, keys::DirIndex(directory.inode, entry), index);
 }
 
 void CountSubdirectory(Directory* directory, proto::FileType type, int by) {
@@ -62,7 +65,7 @@ void SaveDirectory(Context& c, const Directory& directory) {
 void AddEntry(Context& c, Directory* directory, std::string_view name, InodeId inode, proto::FileType type) {
   proto::InodeRecord& record = directory->record;
   record.set_last_entry(record.last_entry() == 0 ? kFirstEntry : record.last_entry() - 1);
-  PutEntry(c, directory->inode, name, record.last_entry(), inode, type);
+  PutEntry(c, *directory, name, record.last_entry(), inode, type);
   record.set_size(record.size() + 1);
   c.Claim(&record);
   CountSubdirectory(directory, type, +1);
@@ -70,6 +73,7 @@ void AddEntry(Context& c, Directory* directory, std::string_view name, InodeId i
 
 void RemoveEntry(Context& c, Directory* directory, std::string_view name, const proto::DentryRecord& dentry) {
   c.txn().Delete(Family::kDentries, keys::Dentry(directory->inode, name));
+  UnindexPartsDirectory(c, *directory, name);
   c.txn().Delete(Family::kDirIndex, keys::DirIndex(directory->inode, dentry.entry()));
   CAIRN_CHECK(directory->record.size() > 0, "an entry of an empty directory");
   directory->record.set_size(directory->record.size() - 1);
@@ -80,13 +84,14 @@ void ReplaceEntry(Context& c, Directory* directory, std::string_view name, const
                   InodeId inode, proto::FileType type) {
   CountSubdirectory(directory, dentry.type(), -1);
   CountSubdirectory(directory, type, +1);
-  PutEntry(c, directory->inode, name, dentry.entry(), inode, type);
+  PutEntry(c, *directory, name, dentry.entry(), inode, type);
 }
 
 void RenameEntry(Context& c, Directory* directory, std::string_view name, const proto::DentryRecord& dentry,
                  std::string_view new_name) {
   c.txn().Delete(Family::kDentries, keys::Dentry(directory->inode, name));
-  PutEntry(c, directory->inode, new_name, dentry.entry(), InodeId(dentry.inode()), dentry.type());
+  UnindexPartsDirectory(c, *directory, name);
+  PutEntry(c, *directory, new_name, dentry.entry(), InodeId(dentry.inode()), dentry.type());
 }
 
 Result<std::pair<InodeId, proto::InodeRecord>> NewInode(Context& c, Directory* parent, std::string_view name,

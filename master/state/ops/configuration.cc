@@ -83,13 +83,22 @@ void ClearWriter(proto::ChunkRecord* record) {
   record->clear_lost_power();
 }
 
+// Leaves the mtime, which the writer may have set on purpose.
+void NoteNewContent(Context& c, InodeId inode) {
+  Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
+  if (!file.ok()) return;
+  file->clear_content_tag();
+  file->set_written_seconds(c.now().seconds());
+  SaveInode(&c.txn(), inode, *file);
+}
+
 void GrowFile(Context& c, InodeId inode, const proto::ChunkRecord& record, uint64_t length) {
   Result<proto::InodeRecord> file = LoadInode(c.txn(), inode);
   if (!file.ok() || length == 0) return;
   const uint64_t size = SizeProvenBy(c.txn(), inode, file->chunk_bytes(), record.index() * file->chunk_bytes() + length);
   if (size <= file->size()) return;
   file->set_size(size);
-  *file->mutable_mtime() = c.now();
+  c.MarkWritten(&*file);
   c.Touch(&*file);
   SaveInode(&c.txn(), inode, *file);
   c.effects().inodes.push_back(inode);
@@ -155,7 +164,7 @@ void SealRecovered(Context& c, ChunkId chunk, const proto::ChunkRecord& before,
       op.vanished_writer() && op.base().seq() != std::max({before.sealed().seq(), before.durable().seq(), TimedSeq(c, chunk, before)});
   for (const InodeId file : LiveFilesOfChunk(c.txn(), *record)) {
     ChangeAllocation(c, file, before, *record);
-    if (op.base().seq() != before.sealed().seq() || before.has_loss()) DropContentTag(c, file);
+    if (op.base().seq() != before.sealed().seq() || before.has_loss()) NoteNewContent(c, file);
     if (op.vanished_writer()) GrowFile(c, file, *record, length_in_file);
     if (unreported || op.base().seq() < before.sealed().seq()) MarkModified(c, file);
   }

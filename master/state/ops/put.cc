@@ -107,7 +107,7 @@ Status PublishPutFile(Context& c, InodeId staged, const WalkedPath& place, uint3
   record->set_access_acl(model.access_acl());
   record->set_nlink(1);
   AddLink(c, staged, &*record, parent.inode, place.name);
-  *record->mutable_mtime() = c.now();
+  c.MarkWritten(&*record);
   c.Touch(&*record);
   SaveInode(&c.txn(), staged, *record);
   c.effects().inodes.push_back(staged);

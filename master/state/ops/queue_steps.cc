@@ -59,7 +59,7 @@ Status TrimQueue(Context& c, InodeId inode, const proto::TransactionStep& step) 
   if (count == 0) return Status::Ok();
   const uint64_t freed = DeleteChunks(c, inode, 0, /*deleted_by_quorum=*/true, static_cast<size_t>(count));
   record.set_allocated_bytes(record.allocated_bytes() - std::min(freed, record.allocated_bytes()));
-  *record.mutable_mtime() = c.now();
+  c.MarkWritten(&record);
   record.clear_content_tag();
   c.Touch(&record);
   SaveInode(&c.txn(), inode, record);

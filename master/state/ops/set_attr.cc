@@ -132,7 +132,7 @@ Status ChangeSize(Context& c, const proto::SetAttrOp& op, InodeId inode, proto::
     ClampQueueOffsets(&c.txn(), inode, op.size());
     CountXattrBytes(c.txn(), inode, record);
   }
-  *record->mutable_mtime() = c.now();
+  c.MarkWritten(record);
   if (!Capable(*record, c.caller(), kCapFsetid)) record->set_mode(WithoutSetId(record->mode()));
   if (!Capable(*record, c.caller(), kCapSetfcap)) DropCapability(c, inode, record);
   return Status::Ok();

@@ -1,5 +1,6 @@
 // What the holders of write leases report: sizes, times, seals, durable stamps, and the return of leases.
 #include <algorithm>
+#include <functional>
 #include <set>
 #include <string>
 #include <utility>
@@ -160,6 +161,14 @@ bool Later(const proto::Time& a, const proto::Time& b) {
   return std::pair(a.seconds(), a.nanos()) > std::pair(b.seconds(), b.nanos());
 }
 
+// Seals come some time after their writes. The ctime is closer, unless it is from an older client with a wrong clock.
+int64_t TimeOfWrites(const Context& c, const proto::InodeCommit& commit, const proto::InodeRecord& record) {
+  constexpr int64_t kMaxSealDelaySeconds = 60;
+  const int64_t now = c.now().seconds();
+  if (commit.times_follow()) return now;
+  return std::clamp(std::max(record.ctime().seconds(), record.written_seconds()), now - kMaxSealDelaySeconds, now);
+}
+
 Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
   const InodeId inode(commit.inode());
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
@@ -183,6 +192,7 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
   const uint64_t size = std::max({record.size(), commit.size(), end});
   // Seals told ahead of an announcement bring no time. (An announcement without one comes after utimensat.)
   if (size > record.size() && !commit.has_size() && !commit.has_mtime()) *record.mutable_mtime() = c.now();
+  const bool written = size > record.size() || std::ranges::any_of(commit.seals(), std::not_fn(&proto::ChunkSeal::never_begun));
   NoteCommittedWrites(c, commit, size, &record);
   record.set_size(size);
   if (commit.has_atime()) *record.mutable_atime() = commit.atime();
@@ -190,6 +200,7 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
   // The master may have changed the inode since (chmod of a file that is being written).
   const bool from_fast_clock = record.ctime().seconds() > c.now().seconds() + 1;
   if (commit.has_ctime() && (from_fast_clock || Later(commit.ctime(), record.ctime()))) *record.mutable_ctime() = commit.ctime();
+  if (written) record.set_written_seconds(TimeOfWrites(c, commit, record));
   if (commit.add_mode() != 0) {
     record.set_mode(record.mode() | (commit.add_mode() & 0777));
     if (!record.access_acl().empty()) record.set_access_acl(AclWithMode(record.access_acl(), record.mode()));

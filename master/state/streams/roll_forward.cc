@@ -168,6 +168,7 @@ bool UpdateInode(Context& c, const WantedTree& tree, InodeId inode, std::string*
   if (!record) return true;
   CopyAttributes(wanted->record, &*record);
   if (!is_own_content) {
+    if (IsRegular(*record)) record->set_written_seconds(c.now().seconds());
     KeepSize(&*record);
     ForgetRollback(&c.txn(), inode, &*record);
     if (wanted->record.has_rollback() && FeatureLevel(c.txn()) >= kPowerCutFeatureLevel) {

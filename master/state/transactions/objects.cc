@@ -1,5 +1,8 @@
 #include "master/state/transactions/objects.h"
 
+#include <algorithm>
+#include <ranges>
+
 #include "common/escape.h"
 #include "common/object_names.h"
 #include "master/state/keys.h"
@@ -9,6 +12,7 @@
 #include "master/state/tenants/usage_records.h"
 #include "master/state/tenants/volumes.h"
 #include "master/state/transactions/object_lister.h"
+#include "master/state/transactions/parts_directories.h"
 #include "master/state/transactions/path_walker.h"
 #include "master/store/feature_level.h"
 
@@ -45,6 +49,20 @@ uint32_t RuledDepth(const MetaReader& reader, InodeId directory, uint32_t depth)
   return depth;
 }
 
+// The rename of a directory gives every file below it a new path.
+int64_t NamedSince(const MetaReader& reader, std::string_view path) {
+  int64_t since = 0;
+  InodeId at = kRootInode;
+  for (const auto name : std::views::split(path, '/')) {
+    if (name.empty()) continue;
+    const auto dentry = LoadDentry(reader, at, std::string_view(name.begin(), name.end()));
+    if (!dentry) break;
+    since = std::max(since, dentry->named_seconds());
+    at = InodeId(dentry->inode());
+  }
+  return since;
+}
+
 Result<proto::ObjectReply> StatObjectAt(const MetaReader& reader, const proto::ObjectRequest& request,
                                         const proto::Credentials& caller) {
   proto::ObjectReply reply;
@@ -62,6 +80,7 @@ Result<proto::ObjectReply> StatObjectAt(const MetaReader& reader, const proto::O
                  found->inode.value() == request.public_bucket() ? caller : ReaderOf(request, caller),
                  reply.add_entries());
   AddObjectAttributes(reader, reply.mutable_entries(0));
+  reply.mutable_entries(0)->set_named_seconds(NamedSince(reader, request.path()));
   return reply;
 }
 
@@ -104,6 +123,7 @@ void DescribeObject(InodeId inode, const proto::InodeRecord& record, const proto
   *entry->mutable_attr() = ToAttr(inode, record);
   entry->set_readable(CheckMode(record, caller, kMayRead).ok());
   *entry->mutable_history() = record.history();
+  entry->set_written_seconds(record.written_seconds());
   entry->set_content_tag(entry->readable() ? record.content_tag() : "");
 }
 
@@ -149,6 +169,8 @@ Result<proto::ObjectReply> QueryObjects(const MetaReader& reader, const proto::O
     DescribeObject(inode, record, caller, reply.add_entries());
     return reply;
   }
+  if (request.has_parts_directories())
+    return ListPartsDirectories(reader, InodeId(request.root()), request.parts_directories());
   if (request.has_stat()) return StatObjectAt(reader, request, caller);
   PathWalker walker(reader, caller, InodeId(request.root()), PathWalker::Links::kNeverFollow);
   const Result<WalkedPath> top = WalkToObject(walker, request, request.path() + "/.");
