@@ -37,3 +37,15 @@ def namespaces() -> None:
     """For tests that mount, use fixed ports or change the host name."""
     if not ISOLATED or not os.access("/dev/fuse", os.W_OK):
         pytest.skip("this needs root, /dev/fuse and namespaces")
+
+
+@pytest.fixture
+def memory_group():
+    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    group = Path(f"/sys/fs/cgroup/memory{own.get('memory', '/none')}/cairn-test-{os.urandom(4).hex()}")
+    try:
+        group.mkdir()
+    except OSError:
+        pytest.skip("this needs the memory controller of cgroup v1")
+    yield group
+    group.rmdir()

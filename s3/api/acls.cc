@@ -1,12 +1,9 @@
 // ACLs, as a view of file permissions and of the mark that makes something public.
-#include <endian.h>
 #include <fmt/format.h>
 #include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <sys/stat.h>
 
 #include <cstdint>
-#include <cstring>
 #include <map>
 #include <string>
 #include <string_view>
@@ -31,17 +28,12 @@ std::string GroupId(uint32_t gid) { return "gid:" + std::to_string(gid); }
 Result<Grants> GrantsOfGroupClass(const Volume& volume, const proto::Attr& attr) {
   const uint32_t mask = attr.mode() >> 3;
   if (!attr.has_acl()) return Grants{{GroupId(attr.gid()), mask}};
-  CAIRN_ASSIGN_OR_RETURN(
-      const std::string acl,
-      volume.client().GetXattr(volume.caller(), InodeId(attr.inode()), "system.posix_acl_access"));
+  CAIRN_ASSIGN_OR_RETURN(const Permissions file, PermissionsOf(volume, attr));
   Grants grants;
-  posix_acl_xattr_entry each{};
-  for (size_t at = sizeof(posix_acl_xattr_header); at + sizeof each <= acl.size(); at += sizeof each) {
-    std::memcpy(&each, &acl[at], sizeof each);
-    const int tag = le16toh(each.e_tag);
-    const uint32_t id = tag == ACL_GROUP_OBJ ? attr.gid() : le32toh(each.e_id);
-    if ((tag & (ACL_USER | ACL_GROUP_OBJ | ACL_GROUP)) != 0)
-      grants[tag == ACL_USER ? std::to_string(id) : GroupId(id)] |= le16toh(each.e_perm) & mask;
+  for (const AclEntry& each : EntriesOfAcl(file.acl)) {
+    const uint32_t id = each.tag == ACL_GROUP_OBJ ? attr.gid() : each.id;
+    if ((each.tag & (ACL_USER | ACL_GROUP_OBJ | ACL_GROUP)) != 0)
+      grants[each.tag == ACL_USER ? std::to_string(id) : GroupId(id)] |= each.rights & mask;
   }
   return grants;
 }
@@ -160,12 +152,11 @@ Status AddCannedAcl(const Call& call, Fields* attributes) {
   const std::string_view canned = call.request().Header("x-amz-acl");
   if (canned != kPublicRead && canned != kAuthenticatedRead) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(call.requester().CheckPublicVolume());
-  if (!call.name().key.empty()) {
-    if ((call.volume().caller().umask & S_IROTH) != 0)
-      return Refuse(kNotImplemented, "this gateway's umask keeps everybody from reading new objects");
-    CAIRN_RETURN_IF_ERROR(
-        call.requester().Act("PutObjectAcl", call.name(), [](const Volume&) { return Status::Ok(); }));
-  }
+  const bool of_bucket = call.name().key.empty();
+  if (!of_bucket && (call.volume().caller().umask & S_IROTH) != 0)
+    return Refuse(kNotImplemented, "this gateway's umask keeps everybody from reading new objects");
+  CAIRN_RETURN_IF_ERROR(
+      call.requester().CheckNotDenied({of_bucket ? "PutBucketAcl" : "PutObjectAcl"}, call.name()));
   (*attributes)[kAclAttribute] = StoredSetting(call.name().bucket, canned);
   return Status::Ok();
 }

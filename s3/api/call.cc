@@ -1,6 +1,7 @@
 #include "s3/api/call.h"
 
 #include "common/input_text.h"
+#include "s3/wire/parsing_cost.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
@@ -41,6 +42,7 @@ Result<std::string> Call::ReadText(size_t max_bytes, bool checked) {
   std::string text;
   for (std::string piece(kXmlPieceBytes, '\0'); !payload.ended();) {
     CAIRN_ASSIGN_OR_RETURN(const size_t length, payload.Read(piece));
+    CAIRN_RETURN_IF_ERROR(received_.Add(length));
     text.append(piece, 0, length);
     if (text.size() == length) continue;  // small documents always have room
     reserved_bytes_ += length;
@@ -54,8 +56,17 @@ Result<std::string> Call::ReadText(size_t max_bytes, bool checked) {
 Result<pugi::xml_node> Call::ReadXml(std::string_view root) {
   CAIRN_ASSIGN_OR_RETURN(const std::string text, ReadText(kMaxXmlBytes, root != "CompleteMultipartUpload"));
   if (text.empty()) return pugi::xml_node();
+  CAIRN_RETURN_IF_ERROR(AwaitMemory(ParsedXmlBytes(text)));
   CAIRN_ASSIGN_OR_RETURN(document_, ParseXml(text, root));
   return document_->document_element();
+}
+
+Status Call::AwaitMemory(uint64_t bytes) {
+  if (ReserveMemory(bytes).ok()) return Status::Ok();
+  share_.EndTurn();  // the requests that hold the memory need turns to finish
+  Status reserved = parsed_.Await(bytes);
+  share_.BeginTurn();
+  return reserved;
 }
 
 Heartbeat Call::KeepAlive() {

@@ -5,6 +5,7 @@
 
 #include "s3/api/requester.h"
 #include "s3/http/exchange.h"
+#include "s3/load/memory_budget.h"
 #include "s3/rules/form_policy.h"
 #include "s3/store/objects.h"
 #include "s3/wire/form.h"
@@ -32,13 +33,15 @@ struct Admission {
 class Call {
  public:
   Call(Exchange& exchange, Admission& admission, const Requester& requester, const Volume& volume,
-       Share& share)
+       Share& share, DocumentBudgets* budgets)
       : exchange_(exchange),
         admission_(admission),
         requester_(requester),
         volume_(volume),
         share_(share),
-        buffer_(&share) {}
+        buffer_(&share),
+        received_(&budgets->received, volume.root().value()),
+        parsed_(&budgets->parsed, volume.root().value()) {}
   ~Call() { share_.document_bytes -= reserved_bytes_; }
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
@@ -58,6 +61,10 @@ class Call {
   Result<std::string> ReadText(size_t max_bytes, bool checked = true);
   // Its root, which lives as long as the call; empty if there is no body.
   Result<pugi::xml_node> ReadXml(std::string_view root);
+  // Before a document is parsed, once in a call. The memory stays reserved until the call ends.
+  Status AwaitMemory(uint64_t bytes);
+  // More of it, if there is room now.
+  Status ReserveMemory(uint64_t bytes) { return parsed_.Add(bytes); }
 
   Status Answer(XmlWriter& xml) { return AnswerXml(exchange_, 200, xml); }
   // Once the work takes long, it begins the answer and sends spaces, as S3 does. A later error is its body.
@@ -71,6 +78,8 @@ class Call {
   Share& share_;
   TransferBuffer buffer_;
   uint64_t reserved_bytes_ = 0;
+  Reservation received_;
+  Reservation parsed_;
   std::unique_ptr<pugi::xml_document> document_;
 };
 

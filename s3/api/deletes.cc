@@ -9,6 +9,7 @@ namespace cairn::s3 {
 namespace {
 
 constexpr size_t kDeletingThreads = 16;  // their commits share the master's syncs
+constexpr uint64_t kDeletingThreadBytes = 64 << 10;
 
 Status DeleteListed(const Call& call, pugi::xml_node object) {
   const std::string version = TextOf(object.child("VersionId"));
@@ -22,7 +23,7 @@ Status DeleteListed(const Call& call, pugi::xml_node object) {
   }
   CAIRN_ASSIGN_OR_RETURN(const Conditions conditions, ConditionsInRequest(single));
   const ObjectName name{call.name().bucket, TextOf(object.child("Key"))};
-  return call.requester().Act("DeleteObject", name,
+  return call.requester().Act({.name = "DeleteObject", .of_version = !version.empty()}, name,
                               [&](const Volume& volume) { return RemoveObject(volume, name, conditions); });
 }
 
@@ -38,7 +39,9 @@ std::vector<Status> DeleteAll(Call& call, const std::vector<pugi::xml_node>& obj
     }
   };
   std::vector<std::thread> helpers(std::min(kDeletingThreads, objects.size()) - 1);
-  for (std::thread& helper : helpers) helper = StartThread([&] { work(Status::Ok); });
+  for (std::thread& helper : helpers) {
+    if (call.ReserveMemory(kDeletingThreadBytes).ok()) helper = StartThread([&] { work(Status::Ok); });
+  }
   work(call.KeepAlive());
   for (std::thread& helper : helpers) {
     if (helper.joinable()) helper.join();

@@ -4,12 +4,14 @@
 
 #include <algorithm>
 #include <functional>
+#include <memory>
 #include <string_view>
 #include <utility>
 
 #include "common/input_text.h"
 #include "common/object_names.h"
 #include "s3/wire/errors.h"
+#include "s3/wire/parsing_cost.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
@@ -104,8 +106,10 @@ Status Doorkeeper::AdmitAnonymous(Request& request, Admission* admission) const 
 
 Status Doorkeeper::AdmitForm(Exchange& exchange, Admission* admission, std::string* key_id) const {
   Request& request = exchange.request();
-  CAIRN_ASSIGN_OR_RETURN(
-      Form form, Form::Open(request.Header("content-type"), std::bind_front(&Exchange::ReadBody, &exchange)));
+  const auto reserve =
+      std::bind_front(&Reservation::Add, std::make_shared<Reservation>(&budgets_.received, 0));
+  CAIRN_ASSIGN_OR_RETURN(Form form, Form::Open(request.Header("content-type"),
+                                               std::bind_front(&Exchange::ReadBody, &exchange), reserve));
   Fields fields = form.fields();
   admission->form = std::move(form);
   admission->name.key = ValueOf(fields, "key");
@@ -117,8 +121,10 @@ Status Doorkeeper::AdmitForm(Exchange& exchange, Admission* admission, std::stri
   CAIRN_RETURN_IF_ERROR(VerifyForm(claim, admission->key.secret(), fields["policy"]));
   fields["bucket"] = admission->name.bucket;
   std::erase_if(fields["policy"], [](char c) { return c == '\r' || c == '\n'; });
-  CAIRN_ASSIGN_OR_RETURN(admission->form_sizes,
-                         CheckFormPolicy(FromBase64(fields["policy"]).value_or(""), fields, time(nullptr)));
+  const std::string policy = FromBase64(fields["policy"]).value_or("");
+  Reservation memory(&budgets_.parsed, admission->key.root());
+  CAIRN_RETURN_IF_ERROR(memory.Await(ParsedJsonBytes(policy)));
+  CAIRN_ASSIGN_OR_RETURN(admission->form_sizes, CheckFormPolicy(policy, fields, time(nullptr)));
   // The request's own headers are not signed.
   for (const char* name : {"host", "origin"}) fields[name] = request.Header(name);
   for (const char* name : {"x-amz-algorithm", "x-amz-credential", "x-amz-signature"}) fields.erase(name);

@@ -23,7 +23,8 @@ struct GatewayOptions {
 
 class Doorkeeper {
  public:
-  Doorkeeper(const GatewayOptions* options, Cluster* cluster) : options_(*options), cluster_(*cluster) {}
+  Doorkeeper(const GatewayOptions* options, Cluster* cluster, DocumentBudgets* budgets)
+      : options_(*options), cluster_(*cluster), budgets_(*budgets) {}
 
   ObjectName NameOf(const Request& request) const;
   // Sets `key_id` as soon as the key is known to exist.
@@ -41,6 +42,7 @@ class Doorkeeper {
 
   const GatewayOptions& options_;
   Cluster& cluster_;
+  DocumentBudgets& budgets_;
 };
 
 }  // namespace cairn::s3

@@ -8,14 +8,16 @@
 
 #include "s3/api/metadata.h"
 #include "s3/api/operations.h"
+#include "s3/wire/parsing_cost.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
 namespace {
 
-Result<Target> TargetOfForm(const Call& call) {
+Result<Target> TargetOfForm(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(Target target, TargetOf(call));
   if (call.request().Header("tagging").empty()) return target;
+  CAIRN_RETURN_IF_ERROR(call.AwaitMemory(ParsedXmlBytes(call.request().Header("tagging"))));
   CAIRN_ASSIGN_OR_RETURN(const auto document, ParseXml(call.request().Header("tagging"), "Tagging"));
   CAIRN_ASSIGN_OR_RETURN(const Fields tags, TagsIn(document->document_element()));
   CAIRN_ASSIGN_OR_RETURN(target.attributes[kTagsAttribute], EncodeTags(tags, kMaxObjectTags));
@@ -51,6 +53,7 @@ Status PostObject(Call& call) {
   if (!admission.form)
     return Refuse(kNotImplemented, "a form is posted to its bucket's URL, without a query");
   CAIRN_ASSIGN_OR_RETURN(const Target target, TargetOfForm(call));
+  CAIRN_RETURN_IF_ERROR(CheckMayTag(call, target.attributes));
   CAIRN_ASSIGN_OR_RETURN(const StatedChecksum checksum, ChecksumInHeaders(call.request()));
   CAIRN_ASSIGN_OR_RETURN(
       Payload payload,

@@ -70,7 +70,8 @@ Result<bool> Gateway::GuessCorsHeaders(Exchange& exchange) {
   bool exists = false;
   for (const Volume& volume : volumes) {
     const auto settings = settings_.Get(volume, doorkeeper_.NameOf(exchange.request()).bucket);
-    if (Is(settings.status(), kServiceUnavailable)) return settings.status();
+    if (Is(settings.status(), kServiceUnavailable) || Is(settings.status(), kSlowDown))
+      return settings.status();
     if (settings.ok() && AddCorsHeaders(**settings, exchange)) return true;
     exists |= settings.ok();
   }
@@ -127,14 +128,15 @@ Status Gateway::RunAdmitted(Exchange& exchange, Admission& admission, Share& sha
   trace->operation = route->name;
   CAIRN_ASSIGN_OR_RETURN(Volume own, cluster_.VolumeOf(admission.key, options_.umask));
   const Requester requester(std::move(own), admission.key, &settings_);
-  CAIRN_ASSIGN_OR_RETURN(const auto settings, requester.SettingsOf(name.bucket));
+  CAIRN_ASSIGN_OR_RETURN(auto settings, requester.SettingsOf(name.bucket));
   AddCorsHeaders(*settings, exchange);
+  settings.reset();  // a slow transfer would keep them long after the cache
   trace->cors_applied = true;
   if (admission.key.read_only() && !Among("GET HEAD", route->method))
     return Refuse(kAccessDenied, "the access key is read-only");
-  return requester.Act(ActionOf(*route), name, [&](const Volume& volume) {
+  return requester.Act(ActionOf(*route, exchange.request()), name, [&](const Volume& volume) {
     if (exchange.status() != 0) return Refuse(kAccessDenied, "the right to read it has ended");
-    Call call(exchange, admission, requester, volume, share);
+    Call call(exchange, admission, requester, volume, share, &budgets_);
     CAIRN_RETURN_IF_ERROR(CheckBucketOwner(call, name.bucket, "x-amz-expected-bucket-owner"));
     return route->run(call);
   });

@@ -41,7 +41,8 @@ class Gateway {
   metrics::Counter& received_bytes_;
   metrics::Counter& sent_bytes_;
   std::atomic<uint64_t> next_request_id_;
-  const Doorkeeper doorkeeper_{&options_, &cluster_};
+  DocumentBudgets budgets_;
+  const Doorkeeper doorkeeper_{&options_, &cluster_, &budgets_};
   const CorsRules default_cors_ = RulesForOrigins(options_.cors_origins);
   SettingsCache settings_;
   std::atomic<size_t> requests_{0};

@@ -45,6 +45,8 @@ Status DeleteObjects(Call& call);
 Status GetTagging(Call& call);
 Status PutTagging(Call& call);
 Status DeleteTagging(Call& call);
+// For a new object: AccessDenied if it has tags, and the policy denies setting them.
+Status CheckMayTag(const Call& call, const Fields& attributes);
 
 // acls.cc
 Status GetAcl(Call& call);

@@ -25,6 +25,11 @@ Status StoreTags(const Call& call, const Fields& tags) {
 
 }  // namespace
 
+Status CheckMayTag(const Call& call, const Fields& attributes) {
+  if (ValueOf(attributes, kTagsAttribute).empty()) return Status::Ok();
+  return call.requester().CheckNotDenied({"PutObjectTagging"}, call.name());
+}
+
 Status GetTagging(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const Entry entry, FindObject(call.volume(), call.name()));
   const Fields tags = TagsOf(entry);

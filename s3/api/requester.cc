@@ -34,36 +34,56 @@ Verdict Requester::VerdictOf(const BucketPolicy& policy, std::string_view action
                name.key.empty() ? name.bucket : name.bucket + "/" + name.key.substr(0, kMaxObjectKeyBytes));
 }
 
-std::optional<PublicView> Requester::GrantOf(const BucketSettings& settings, std::string_view action,
-                                             const ObjectName& name) const {
-  if (!public_volume_ || !settings.directory.has_attr() || !Among(kReadingActions, action))
-    return std::nullopt;
-  const Verdict listing = VerdictOf(*settings.policy, "ListBucket", {name.bucket, ""});
-  PublicView view{.bucket = InodeId(settings.directory.attr().inode()), .anonymous = anonymous_};
+Result<std::optional<Volume>> Requester::GrantOf(std::string_view action, const ObjectName& name) const {
+  if (!public_volume_ || !Among(kReadingActions, action)) return std::optional<Volume>();
+  CAIRN_ASSIGN_OR_RETURN(const auto settings, SettingsOf(name.bucket));
+  if (!settings->directory.has_attr() || !settings->policy.ok()) return std::optional<Volume>();
+  const Verdict listing = VerdictOf(*settings->policy, "ListBucket", {name.bucket, ""});
+  PublicView view{.bucket = InodeId(settings->directory.attr().inode()), .anonymous = anonymous_};
   view.may_list =
       listing == Verdict::kAllowed ||
-      (listing == Verdict::kSilent && IsMarkedReadable(settings.directory, name.bucket, anonymous_));
-  view.needs_mark =
-      VerdictOf(*settings.policy, action, name) != Verdict::kAllowed && (!name.key.empty() || !view.may_list);
-  return !view.needs_mark || action == "GetObject" ? std::optional(view) : std::nullopt;
+      (listing == Verdict::kSilent && IsMarkedReadable(settings->directory, name.bucket, anonymous_));
+  view.needs_mark = VerdictOf(*settings->policy, action, name) != Verdict::kAllowed &&
+                    (!name.key.empty() || !view.may_list);
+  if (view.needs_mark && action != "GetObject") return std::optional<Volume>();
+  return std::optional(volume_.AsOwnerOf(settings->directory).Through(view));
 }
 
-Status Requester::Act(std::string_view action, const ObjectName& name,
-                      const std::function<Status(const Volume&)>& work) const {
+Status Requester::CheckNotDenied(Action action, const ObjectName& name) const {
   CAIRN_ASSIGN_OR_RETURN(const auto settings, SettingsOf(name.bucket));
   if (anonymous_ && !settings->directory.has_attr())
     return name.bucket.empty() ? NotPublic() : NoSuchBucket(name.bucket);
-  // Only the owner can change a policy, and must never be locked out by it.
-  if (!anonymous_ && action.ends_with("BucketPolicy")) return work(volume_);
+  // A policy must never lock its owner out. The master lets nobody else change it.
+  if (!anonymous_ && action.name.ends_with("BucketPolicy")) {
+    const uint32_t uid = volume_.caller().uid;
+    if (action.name != "GetBucketPolicy" || !settings->policy.ok() || uid == 0 ||
+        uid == settings->directory.attr().uid())
+      return Status::Ok();
+  }
   if (!settings->policy.ok())
-    return Refuse(kAccessDenied, "the bucket's policy is not valid: its owner must replace or delete it");
-  if (VerdictOf(*settings->policy, action, name) == Verdict::kDenied)
-    return anonymous_ ? NotPublic()
-                      : Refuse(kAccessDenied, "the bucket's policy denies s3:" + std::string(action));
+    return Refuse(kAccessDenied,
+                  "the bucket's policy is not valid or not readable: its owner must replace or delete it");
+  for (const std::string_view each : DenyingActions(action)) {
+    if (VerdictOf(*settings->policy, each, name) == Verdict::kDenied)
+      return anonymous_ ? NotPublic()
+                        : Refuse(kAccessDenied, "the bucket's policy denies s3:" + std::string(each));
+  }
+  return Status::Ok();
+}
+
+// Holds no settings during `work`: each slow transfer would keep a copy that the cache has dropped.
+Status Requester::Act(Action action, const ObjectName& name,
+                      const std::function<Status(const Volume&)>& work) const {
+  CAIRN_RETURN_IF_ERROR(CheckNotDenied(action, name));
   Status own = anonymous_ ? NotPublic() : work(volume_);
-  const auto view = Is(own, kAccessDenied) ? GrantOf(*settings, action, name) : std::nullopt;
-  if (!view) return own;
-  const Status granted = work(volume_.AsOwnerOf(settings->directory).Through(*view));
+  // As in S3, a read tells that a key is missing only to those who may list.
+  if (Is(own, kNoSuchKey) && GrantingAction(action) == "GetObject")
+    CAIRN_RETURN_IF_ERROR(CheckNotDenied({"ListBucket"}, {name.bucket, ""}));
+  if (!Is(own, kAccessDenied)) return own;
+  CAIRN_ASSIGN_OR_RETURN(const auto shown, GrantOf(GrantingAction(action), name));
+  if (!shown) return own;
+  CAIRN_RETURN_IF_ERROR(CheckNotDenied(action, name));  // the grant may be a newer policy's
+  const Status granted = work(*shown);
   return Is(granted, kAccessDenied) && !name.key.empty() ? own : granted;
 }
 

@@ -31,15 +31,15 @@ class Requester {
   Result<std::shared_ptr<const BucketSettings>> SettingsOf(const std::string& bucket) const;
   void SettingsChanged(const std::string& bucket) const { settings_.Forget(volume_, bucket); }
 
-  // Runs `work` with the user's own rights, and if they do not suffice, with what was granted. `action` is as
-  // in a policy.
-  Status Act(std::string_view action, const ObjectName& name,
-             const std::function<Status(const Volume&)>& work) const;
+  // For what a request does besides its own action.
+  Status CheckNotDenied(Action action, const ObjectName& name) const;
+  // Runs `work` with the user's own rights, and if they do not suffice, with what was granted.
+  Status Act(Action action, const ObjectName& name, const std::function<Status(const Volume&)>& work) const;
 
  private:
   Verdict VerdictOf(const BucketPolicy& policy, std::string_view action, const ObjectName& name) const;
-  std::optional<PublicView> GrantOf(const BucketSettings& settings, std::string_view action,
-                                    const ObjectName& name) const;
+  // The volume as a grant shows it, if there is one.
+  Result<std::optional<Volume>> GrantOf(std::string_view action, const ObjectName& name) const;
 
   const Volume volume_;
   const bool anonymous_;

@@ -86,12 +86,13 @@ bool IsSupportedHeader(const Request& request, std::string_view name, std::strin
 
 }  // namespace
 
-std::string_view ActionOf(const Route& route) {
+Action ActionOf(const Route& route, const Request& request) {
   static constexpr std::pair<std::string_view, std::string_view> kOperationsOfAction[] = {
-      {"GetObject", "HeadObject GetObjectAttributes"},
+      {"GetObject", "HeadObject"},
       {"PutObject",
        "PostObject CopyObject CreateMultipartUpload UploadPart UploadPartCopy CompleteMultipartUpload"},
-      {"ListBucket", "ListObjects ListObjectsV2 ListObjectVersions HeadBucket"},
+      {"ListBucket", "ListObjects ListObjectsV2 HeadBucket"},
+      {"ListBucketVersions", "ListObjectVersions"},
       {"ListBucketMultipartUploads", "ListMultipartUploads"},
       {"ListMultipartUploadParts", "ListParts"},
       {"PutBucketTagging", "DeleteBucketTagging"},
@@ -99,10 +100,11 @@ std::string_view ActionOf(const Route& route) {
       {"PutBucketCORS", "PutBucketCors DeleteBucketCors"},
       {"GetLifecycleConfiguration", "GetBucketLifecycle"},
       {"PutLifecycleConfiguration", "PutBucketLifecycle DeleteBucketLifecycle"}};
+  const bool of_version = request.query.contains("versionId");
   for (const auto& [action, operations] : kOperationsOfAction) {
-    if (Among(operations, route.name)) return action;
+    if (Among(operations, route.name)) return {action, of_version};
   }
-  return route.name;
+  return {route.name, of_version};
 }
 
 Result<const Route*> ChooseRoute(const Request& request, const ObjectName& name) {

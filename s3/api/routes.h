@@ -21,7 +21,6 @@ struct Route {
 };
 
 Result<const Route*> ChooseRoute(const Request& request, const ObjectName& name);
-// What a policy calls it, without "s3:".
-std::string_view ActionOf(const Route& route);
+Action ActionOf(const Route& route, const Request& request);
 
 }  // namespace cairn::s3

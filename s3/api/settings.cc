@@ -6,10 +6,21 @@
 
 #include "common/object_names.h"
 #include "s3/api/operations.h"
+#include "s3/wire/parsing_cost.h"
 #include "s3/wire/text.h"
 
 namespace cairn::s3 {
 namespace {
+
+// It has no effect without transitions, but Terraform waits until it reads back what it sent.
+constexpr char kMinimumSizeHeader[] = "x-amz-transition-default-minimum-object-size";
+constexpr char kMinimumSizeAttribute[] = "lifecycle-minimum-size";  // stored only if it is not the default
+constexpr std::string_view kVaryingMinimumSize = "varies_by_storage_class";
+
+void AddMinimumSize(Call& call, std::string_view given) {
+  call.exchange().headers()[kMinimumSizeHeader] =
+      given == kVaryingMinimumSize ? given : "all_storage_classes_128K";
+}
 
 // Its parameter has the name of its attribute.
 Result<std::string> SettingNameOf(const Call& call) {
@@ -28,11 +39,16 @@ Status StoreSetting(const Call& call, const std::string& name, const std::string
     return Refuse(kMaxMessageLengthExceeded, "a setting takes at most 60 KiB");
   CAIRN_ASSIGN_OR_RETURN(const Entry directory, FindObject(call.volume(), call.name()));
   Fields before{{name, ""}};
-  if (name == kLifecycleAttribute) before[kExpiryAttribute] = "";
+  Fields after;
+  if (!text.empty()) after[name] = StoredSetting(bucket, text);
+  if (name == kLifecycleAttribute) {
+    before[kExpiryAttribute] = before[kMinimumSizeAttribute] = "";
+    if (!text.empty() && call.request().Header(kMinimumSizeHeader) == kVaryingMinimumSize)
+      after[kMinimumSizeAttribute] = StoredSetting(bucket, kVaryingMinimumSize);
+  }
   Steps steps;
   steps.Require(Steps::Step::REQUIRE_INODE, bucket, directory);
-  steps.ReplaceAttributes(bucket, before,
-                          text.empty() ? Fields() : Fields{{name, StoredSetting(bucket, text)}});
+  steps.ReplaceAttributes(bucket, before, after);
   Status stored = call.volume().Commit(std::move(steps));
   call.requester().SettingsChanged(bucket);
   return stored;
@@ -47,6 +63,8 @@ Status GetBucketSetting(Call& call) {
   if (!text.empty()) {
     call.exchange().headers()["Content-Type"] =
         name == kPolicyAttribute ? "application/json" : "application/xml";
+    if (name == kLifecycleAttribute)
+      AddMinimumSize(call, SettingOf(directory, call.name().bucket, kMinimumSizeAttribute));
     return call.exchange().Answer(200, text);
   }
   if (name == kCorsAttribute) return Refuse(kNoSuchCORSConfiguration, "the bucket has no CORS rules");
@@ -60,6 +78,8 @@ Status PutBucketSetting(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const std::string name, SettingNameOf(call));
   if (name == kPolicyAttribute) CAIRN_RETURN_IF_ERROR(call.requester().CheckPublicVolume());
   CAIRN_ASSIGN_OR_RETURN(std::string text, call.ReadText(kMaxSettingBytes));
+  CAIRN_RETURN_IF_ERROR(
+      call.AwaitMemory(name == kPolicyAttribute ? ParsedJsonBytes(text) : ParsedXmlBytes(text)));
   if (name == kPolicyAttribute) CAIRN_RETURN_IF_ERROR(ParseBucketPolicy(text, call.name().bucket).status());
   if (name == kCorsAttribute) CAIRN_RETURN_IF_ERROR(ParseCors(text).status());
   if (name == kLifecycleAttribute) {
@@ -67,6 +87,7 @@ Status PutBucketSetting(Call& call) {
     text = lifecycle.xml;
   }
   CAIRN_RETURN_IF_ERROR(StoreSetting(call, name, text));
+  if (name == kLifecycleAttribute) AddMinimumSize(call, call.request().Header(kMinimumSizeHeader));
   return call.exchange().Answer(name == kPolicyAttribute ? 204 : 200);
 }
 

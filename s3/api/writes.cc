@@ -9,8 +9,14 @@
 namespace cairn::s3 {
 namespace {
 
+constexpr std::string_view kVersion = "?versionId=";
+
+Action ActionOnSource(const Request& request, std::string_view name) {
+  return {.name = name,
+          .of_version = request.Header("x-amz-copy-source").find(kVersion) != std::string_view::npos};
+}
+
 Result<ObjectName> CopySourceOf(const Request& request) {
-  constexpr std::string_view kVersion = "?versionId=";
   std::string_view source = request.Header("x-amz-copy-source");
   if (const size_t at = source.find(kVersion); at != std::string_view::npos) {
     if (source.substr(at + kVersion.size()) != "null")
@@ -43,14 +49,16 @@ Result<Target> TargetOfCopy(const Call& call, const Entry& source) {
     return field.first == kPartsAttribute ||
            (field.first == kTagsAttribute ? !new_tags : !new_metadata && IsStoredHeader(field.first));
   };
-  if (!target.attributes.contains(kAclAttribute)) {  // a move must not open a closed file
-    const uint32_t readers = source.attr().mode() & 0044;
-    target.mode = 0600 | readers | readers >> 1;
-  }
+  CAIRN_ASSIGN_OR_RETURN(Permissions permissions, PermissionsOf(call.volume(), source.attr()));
+  target.sources.insert(std::move(permissions));
   std::erase_if(target.attributes, copied);
   for (const auto& field : AttributesOf(source)) {
     if (copied(field)) target.attributes.insert(field);
   }
+  if (!new_tags && target.attributes.contains(kTagsAttribute))
+    CAIRN_RETURN_IF_ERROR(
+        call.requester().CheckNotDenied(ActionOnSource(call.request(), "GetObjectTagging"), from));
+  CAIRN_RETURN_IF_ERROR(CheckMayTag(call, target.attributes));
   return target;
 }
 
@@ -66,6 +74,7 @@ Result<Target> TargetOf(const Call& call) {
 
 Status PutObject(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const Target target, TargetOf(call));
+  CAIRN_RETURN_IF_ERROR(CheckMayTag(call, target.attributes));
   CAIRN_ASSIGN_OR_RETURN(Payload payload, call.OpenContent());
   CAIRN_ASSIGN_OR_RETURN(const auto content,
                          StageObject(call.volume(), target, payload.length().value_or(0)));
@@ -86,7 +95,7 @@ Result<std::unique_ptr<ObjectReader>> OpenCopySource(const Call& call) {
     CAIRN_ASSIGN_OR_RETURN(source, OpenObject(volume, name));
     return Status::Ok();
   };
-  CAIRN_RETURN_IF_ERROR(call.requester().Act("GetObject", name, open));
+  CAIRN_RETURN_IF_ERROR(call.requester().Act(ActionOnSource(call.request(), "GetObject"), name, open));
   CAIRN_ASSIGN_OR_RETURN(const bool modified,
                          CheckReadConditions(call.request(), "x-amz-copy-source-", source->entry()));
   if (!modified) return Refuse(kPreconditionFailed, "the source was not modified");

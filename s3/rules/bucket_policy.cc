@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <nlohmann/json.hpp>
+#include <tuple>
 #include <utility>
 
 #include "common/input_text.h"
@@ -21,6 +23,29 @@ constexpr std::string_view kOtherActions =
     "GetObjectAcl GetBucketAcl GetBucketTagging GetBucketCORS GetLifecycleConfiguration GetBucketPolicy "
     "GetBucketVersioning ListBucketMultipartUploads ListMultipartUploadParts "
     "GetObjectVersion GetObjectAttributes ListBucketVersions";
+// Only wildcards reach these. They have no say in whether a policy is valid, because gateways of all releases
+// must agree on that.
+constexpr std::string_view kWildcardActions =
+    "GetObjectVersionAcl GetObjectVersionAttributes GetObjectVersionTagging PutObjectVersionAcl "
+    "PutObjectVersionTagging DeleteObjectVersionTagging";
+
+struct KnownAction {
+  uint64_t bit = 0;
+  std::string_view group;
+};
+
+const std::map<std::string_view, KnownAction>& KnownActions() {
+  static const auto kKnown = [] {
+    std::map<std::string_view, KnownAction> known;
+    for (const std::string_view group :
+         {kReadingActions, kChangingActions, kOtherActions, kWildcardActions}) {
+      for (const std::string_view name : Split(group, ' '))
+        known.insert({name, {uint64_t{1} << known.size(), group}});
+    }
+    return known;
+  }();
+  return kKnown;
+}
 
 Status CheckMembers(const nlohmann::json& object, std::string_view known) {
   if (!object.is_object())
@@ -66,15 +91,13 @@ Status ReadPrincipals(const nlohmann::json& given, PolicyStatement* statement) {
 
 Status AddActions(const std::string& pattern, PolicyStatement* statement) {
   bool known = false;
-  for (const std::string_view group : {kReadingActions, kChangingActions, kOtherActions}) {
-    for (const std::string_view action : Split(group, ' ')) {
-      if (!MatchesPattern(AsciiLower(pattern), "s3:" + AsciiLower(action))) continue;
-      if (statement->allows && group == kChangingActions)
-        return Refuse(kNotImplemented, "a policy can grant only reading, not " + QuoteInput(pattern) +
-                                           ": file permissions decide who may write");
-      statement->actions.insert(action);
-      known = true;
-    }
+  for (const auto& [name, action] : KnownActions()) {
+    if (!MatchesPattern(AsciiLower(pattern), "s3:" + AsciiLower(name))) continue;
+    if (statement->allows && action.group == kChangingActions)
+      return Refuse(kNotImplemented, "a policy can grant only reading, not " + QuoteInput(pattern) +
+                                         ": file permissions decide who may write");
+    statement->actions |= action.bit;
+    known |= action.group != kWildcardActions;
   }
   return known ? Status::Ok() : Refuse(kMalformedPolicy, "there is no action " + QuoteInput(pattern));
 }
@@ -105,14 +128,62 @@ Result<PolicyStatement> ParseStatement(const nlohmann::json& given, std::string_
       return of_bucket ? MatchesPattern(path, bucket) : path.find_first_of("/*") != std::string::npos;
     });
   };
-  if (std::ranges::any_of(statement.actions, applies)) return statement;
+  for (const auto& [name, action] : KnownActions()) {
+    if ((statement.actions & action.bit) != 0 && action.group != kWildcardActions && applies(name))
+      return statement;
+  }
   return Refuse(kMalformedPolicy,
                 "no action fits a resource: those on objects need BUCKET/*, the others BUCKET");
 }
 
+// Every statement with a Deny, and under each of its keys a list of all values given. A parsed document has
+// only the last value of a repeated key.
+std::vector<nlohmann::json> DenialsAsWritten(std::string_view json) {
+  using Event = nlohmann::json::parse_event_t;
+  std::vector<nlohmann::json> denials;
+  nlohmann::json statement;
+  std::vector<std::string> keys;  // that lead to the value
+  const auto note = [&](int /*depth*/, Event event, const nlohmann::json& value) {
+    const bool inside = keys.size() >= 2 && keys[0] == "Statement";
+    if (inside && event == Event::value && !value.is_null())
+      statement[keys[1] == "Principal" && keys.back() != "AWS" ? keys.back() : keys[1]].push_back(value);
+    if (inside && event == Event::object_end && keys.size() == 2) {
+      const nlohmann::json effects = std::exchange(statement["Effect"], "Deny");
+      if (std::count(effects.begin(), effects.end(), "Deny") != 0) denials.push_back(statement);
+      statement.clear();
+    }
+    if (event == Event::object_start) keys.emplace_back();
+    if (event == Event::key) keys.back() = value.get<std::string>();
+    if (event == Event::object_end) keys.pop_back();
+    return event == Event::object_start || event == Event::array_start ||
+           event == Event::key;  // keeps no tree
+  };
+  std::ignore = nlohmann::json::parse(json, note, /*allow_exceptions=*/false);
+  return denials;
+}
+
 }  // namespace
 
-Result<BucketPolicy> ParseBucketPolicy(std::string_view json, std::string_view bucket) {
+std::string_view GrantingAction(Action action) {
+  if (action.name == "GetObjectAttributes") return "GetObject";
+  return action.name == "ListBucketVersions" ? "ListBucket" : action.name;
+}
+
+std::vector<std::string_view> DenyingActions(Action action) {
+  constexpr std::string_view kObject = "Object";
+  std::vector<std::string_view> names;
+  for (const std::string_view name : {action.name, GrantingAction(action)}) {
+    if (std::ranges::count(names, name) != 0) continue;
+    names.push_back(name);
+    const size_t at = name.find(kObject);
+    if (!action.of_version || at == std::string_view::npos) continue;
+    const auto found = KnownActions().find(std::string(name).insert(at + kObject.size(), "Version"));
+    if (found != KnownActions().end()) names.push_back(found->first);
+  }
+  return names;
+}
+
+Result<BucketPolicy> ParseBucketPolicy(std::string_view json, std::string_view bucket, PolicyOrigin origin) {
   if (json.size() > kMaxPolicyBytes) return Refuse(kMalformedPolicy, "a policy has at most 20 KiB");
   const nlohmann::json document = nlohmann::json::parse(json, nullptr, /*allow_exceptions=*/false);
   if (document.is_discarded()) return Refuse(kMalformedPolicy, "the policy is not valid JSON");
@@ -126,15 +197,23 @@ Result<BucketPolicy> ParseBucketPolicy(std::string_view json, std::string_view b
     if (!statement.ok()) return statement.status().WithContext(fmt::format("statement {}", index + 1));
     policy.push_back(*std::move(statement));
   }
+  for (const nlohmann::json& written : DenialsAsWritten(json)) {
+    Result<PolicyStatement> denial = ParseStatement(written, bucket);
+    if (!denial.ok() && origin == PolicyOrigin::kRequest)
+      return denial.status().WithContext("a Deny with a repeated key");
+    if (denial.ok() && std::ranges::count(policy, *denial) == 0) policy.push_back(*std::move(denial));
+  }
   return policy;
 }
 
 Verdict Judge(const BucketPolicy& policy, std::optional<uint32_t> uid, std::string_view action,
               std::string_view resource) {
   Verdict verdict = Verdict::kSilent;
+  const auto known = KnownActions().find(action);
+  if (known == KnownActions().end()) return verdict;
   for (const PolicyStatement& statement : policy) {
     if ((statement.everybody || std::ranges::count(statement.uids, uid) != 0) &&
-        statement.actions.contains(action) &&
+        (statement.actions & known->second.bit) != 0 &&
         std::ranges::any_of(statement.resources,
                             [&](const std::string& each) { return MatchesPattern(each, resource); }))
       verdict = std::max(verdict, statement.allows ? Verdict::kAllowed : Verdict::kDenied);

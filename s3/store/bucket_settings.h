@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "common/mutex.h"
+#include "s3/load/memory_budget.h"
 #include "s3/rules/bucket_policy.h"
 #include "s3/rules/cors.h"
 #include "s3/rules/lifecycle.h"
@@ -36,6 +37,8 @@ class SettingsCache {
   void Forget(const Volume& volume, const std::string& bucket);
 
  private:
+  MemoryBudget parsing_{256 << 20,
+                        32};  // not that of requests, which ask for settings while they hold theirs
   Mutex mu_;
   std::map<std::pair<InodeId, std::string>, std::shared_ptr<const BucketSettings>> known_
       CAIRN_GUARDED_BY(mu_);

@@ -1,5 +1,7 @@
 #include "s3/store/objects.h"
 
+#include <sys/stat.h>
+
 #include "common/input_text.h"
 #include "common/object_names.h"
 #include "s3/wire/errors.h"
@@ -89,6 +91,22 @@ Status EnsureParents(const Volume& volume, const ObjectName& name, Steps* last) 
   return Status::Ok();
 }
 
+// Decided just before the commit, since the directory may have changed during a long copy. Missing parents
+// will pass its group and default ACL on.
+Result<uint32_t> ModeOfNewName(const Volume& volume, const Target& target, const StagedObject& content) {
+  if (target.attributes.contains(kAclAttribute) || std::ranges::all_of(target.sources, EverybodyReads))
+    return 0666U;
+  CAIRN_ASSIGN_OR_RETURN(const Place place, Locate(volume, target.name));
+  CAIRN_ASSIGN_OR_RETURN(const client::Entry parent,
+                         volume.client().GetAttr(volume.caller(), place.directory));
+  const auto acl = volume.client().GetXattr(volume.caller(), place.directory, "system.posix_acl_default");
+  if (!acl.ok() && acl.code() != StatusCode::kNoAttribute) return acl.status();
+  Permissions copy{.uid = content.attr().uid, .gid = volume.caller().gid, .acl = acl.ok() ? *acl : ""};
+  if (copy.gid != content.attr().gid) copy.gid = UINT32_MAX;  // the master may squash it: trust no group
+  if ((parent.attr.mode & S_ISGID) != 0) copy.gid = parent.attr.gid;
+  return ModeOfCopy(target.sources, std::move(copy));
+}
+
 Status PublishOnce(const Volume& volume, const Target& target, StagedObject* content, Steps steps) {
   const std::string path = target.name.Path();
   Place place;
@@ -99,7 +117,8 @@ Status PublishOnce(const Volume& volume, const Target& target, StagedObject* con
   if (target.conditions.any() && !place.entry) steps.Add(Step::REQUIRE_ABSENT, path);
   CAIRN_RETURN_IF_ERROR(EnsureParents(volume, target.name, &steps));
   if (!target.name.directory()) {
-    content->AddPut(path, target.attributes, &steps).set_mode(target.mode);
+    CAIRN_ASSIGN_OR_RETURN(const uint32_t mode, ModeOfNewName(volume, target, *content));
+    content->AddPut(path, target.attributes, &steps).set_mode(mode);
     return content->Commit(std::move(steps));
   }
   Fields attributes = target.attributes;
@@ -136,6 +155,18 @@ Result<std::unique_ptr<ObjectReader>> OpenObject(const Volume& volume, const Obj
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, ReadableAt(place, name));
     return ObjectReader::Open(volume, entry, place.directory);
   });
+}
+
+Result<Permissions> PermissionsOf(const Volume& volume, const proto::Attr& attr) {
+  Permissions file{.uid = attr.uid(), .gid = attr.gid(), .mode = attr.mode()};
+  if (!attr.has_acl()) return file;
+  const auto acl =
+      volume.client().GetXattr(volume.caller(), InodeId(attr.inode()), "system.posix_acl_access");
+  if (acl.code() == StatusCode::kNoAttribute)
+    return Status(StatusCode::kStaleHandle, "the permissions were changed meanwhile; try again");
+  CAIRN_RETURN_IF_ERROR(acl.status());
+  file.acl = *acl;
+  return file;
 }
 
 Result<Place> CheckTarget(const Volume& volume, const Target& target) {

@@ -4,6 +4,7 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include "s3/rules/readers.h"
 #include "s3/store/content.h"
 #include "s3/store/names.h"
 
@@ -22,13 +23,14 @@ Status NoSuchBucket(const std::string& bucket);
 // The object, or the bucket if there is no key. AccessDenied unless the user may read it.
 Result<Entry> FindObject(const Volume& volume, const ObjectName& name);
 Result<std::unique_ptr<ObjectReader>> OpenObject(const Volume& volume, const ObjectName& name);
+Result<Permissions> PermissionsOf(const Volume& volume, const proto::Attr& attr);
 
 // What a write replaces.
 struct Target {
   ObjectName name;
   Conditions conditions;
   Fields attributes;
-  uint32_t mode = 0666;  // of a new name, before the umask
+  std::set<Permissions> sources;  // of a copy: a new name gets no other readers, unless it is made public
 };
 // Refuses what is bound to fail, before any content is sent.
 Result<Place> CheckTarget(const Volume& volume, const Target& target);

@@ -12,6 +12,8 @@ namespace {
 
 constexpr size_t kFormPieceBytes = 16 << 10;
 constexpr size_t kMaxBoundaryBytes = 200;
+// For each byte besides the file. Fields are kept twice, and the shortest takes 2.5 times its text in a map.
+constexpr size_t kFormMemoryFactor = 6;
 constexpr std::string_view kFilenameMark = "${filename}";
 
 // Of a header such as: form-data; name="file". Browsers write a quote in a value as %22.
@@ -33,35 +35,36 @@ Status FormTooLarge() {
   return Refuse(kMaxMessageLengthExceeded, "a form has at most 64 KiB besides its file");
 }
 
-Status InsertFilename(std::string_view name, size_t left_bytes, Fields* fields) {
+}  // namespace
+
+Status Form::InsertFilename(std::string_view name) {
+  size_t left_bytes = left_bytes_;
   name.remove_prefix(name.find_last_of("/\\") + 1);
-  for (auto& [field, value] : *fields) {
+  for (auto& [field, value] : fields_) {
     for (size_t at = value.find(kFilenameMark); at != std::string::npos;
          at = value.find(kFilenameMark, at + name.size())) {
       if (name.size() > left_bytes) return FormTooLarge();
       left_bytes -= name.size();
+      CAIRN_RETURN_IF_ERROR(reserve_(kFormMemoryFactor * name.size()));
       value.replace(at, kFilenameMark.size(), name);
     }
   }
   return Status::Ok();
 }
 
-}  // namespace
-
-Result<Form> Form::Open(std::string_view content_type, BodySource source) {
+Result<Form> Form::Open(std::string_view content_type, BodySource source, Reserve reserve) {
   const std::string boundary = ParameterOf(content_type, "boundary");
   if (!AsciiLower(content_type).starts_with("multipart/form-data") || boundary.empty() ||
       boundary.size() > kMaxBoundaryBytes)
     return Refuse(kMalformedPOSTRequest, "a POST to a bucket must be multipart/form-data, with a boundary");
-  Form form(std::move(source), "\r\n--" + boundary);
+  Form form(std::move(source), std::move(reserve), "\r\n--" + boundary);
   CAIRN_RETURN_IF_ERROR(form.ReadUntil(form.delimiter_).status());
   for (;;) {
     CAIRN_ASSIGN_OR_RETURN(const auto disposition, form.BeginPart());
     if (!disposition) return Refuse(kInvalidArgument, "the form has no field named file");
     const std::string name = AsciiLower(ParameterOf(*disposition, "name"));
     if (name == "file") {
-      CAIRN_RETURN_IF_ERROR(
-          InsertFilename(ParameterOf(*disposition, "filename"), form.left_bytes_, &form.fields_));
+      CAIRN_RETURN_IF_ERROR(form.InsertFilename(ParameterOf(*disposition, "filename")));
       return form;
     }
     CAIRN_ASSIGN_OR_RETURN(std::string value, form.ReadUntil(form.delimiter_));
@@ -79,12 +82,18 @@ Status Form::ReceiveMore() {
 
 Result<std::string> Form::ReadUntil(std::string_view end) {
   size_t at = unread_.find(end);
+  size_t counted = 0;
+  const auto count_up_to = [&](size_t length) {
+    return reserve_(kFormMemoryFactor * (length - std::exchange(counted, length)));
+  };
   while (at == std::string::npos && unread_.size() < left_bytes_) {
     const size_t searched = unread_.size() - std::min(unread_.size(), end.size());
+    CAIRN_RETURN_IF_ERROR(count_up_to(searched));
     CAIRN_RETURN_IF_ERROR(ReceiveMore());
     at = unread_.find(end, searched);
   }
   if (at == std::string::npos || at + end.size() > left_bytes_) return FormTooLarge();
+  CAIRN_RETURN_IF_ERROR(count_up_to(at + end.size()));
   left_bytes_ -= at + end.size();
   std::string text = unread_.substr(0, at);
   unread_.erase(0, at + end.size());

@@ -6,6 +6,7 @@
 #include "s3/rules/cors.h"
 #include "s3/rules/form_policy.h"
 #include "s3/rules/lifecycle.h"
+#include "s3/rules/readers.h"
 #include "s3/wire/form.h"
 #include "s3/wire/text.h"
 #include "s3/wire/xml.h"
@@ -45,8 +46,11 @@ void FuzzForm(std::string_view input) {
 
 void FuzzRules(std::string_view input) {
   (void)CheckFormPolicy(input, {{"bucket", "b"}, {"key", "a/f"}}, 0);
-  if (const auto policy = ParseBucketPolicy(input, "b"); policy.ok())
+  if (const auto policy = ParseBucketPolicy(input, "b", PolicyOrigin::kStored); policy.ok())
     CAIRN_CHECK(Judge(*policy, 7, "PutObject", "b/a/f") != Verdict::kAllowed, "a policy granted writing");
+  const Permissions source = DecodePermissions(input);
+  CAIRN_CHECK(EverybodyReads(source) || ModeOfCopy({source}, {.uid = source.uid}) != 0666,
+              "a copy opened a file");
   Fields headers;
   if (const auto cors = ParseCors(input); cors.ok())
     (void)ApplyCors(*cors, {.method = "GET", .headers = {{"origin", "https://a"}}}, &headers);

@@ -88,11 +88,12 @@ def answer(connection):
 
 
 class Gateway:
-    def __init__(self, site, *flags):
+    def __init__(self, site, *flags, prefix=()):
         self.site, self.https = site, "--tls-cert" in flags
         name = f"gateway{next(NUMBERS)}"
         found = site.directory / "run" / name
         self.process = subprocess.Popen([
+            *prefix,
             site.binaries / "cairn-s3", "--master", ",".join(site.addresses("master").values()), *flags,
             "--listen=127.0.0.1:0", "--address-file", found, "--log-file", site.directory / "log" / name])
         site.gateways.append(self)

@@ -1,6 +1,7 @@
 """Requests that are wrong, cut or unsupported get S3's error and change nothing."""
 
 import base64
+import http.client
 import os
 import socket
 import time
@@ -123,3 +124,14 @@ def test_silent_connections_hold_nobody_up_and_are_closed(site, bucket):
     assert urllib.request.urlopen(gateway.url + "/.health").read() == b"ok\n"
     metrics = urllib.request.urlopen("http://127.0.0.1:9421/metrics").read().decode()
     assert 'cairn_s3_requests_total{operation="PutObject",status="200"}' in metrics
+
+
+def test_lifecycle_answers_repeat_the_minimum_size_that_terraform_waits_for(site, bucket):
+    name, target = "x-amz-transition-default-minimum-object-size", f"/{bucket.name}?lifecycle"
+    rules = (b"<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>"
+             b"<Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>")
+    for sent in ("all_storage_classes_128K", "varies_by_storage_class", None):
+        for request in (("PUT", target, rules, {name: sent}), ("GET", target)):
+            with site.gateway.begin(*request) as connection, http.client.HTTPResponse(connection) as got:
+                got.begin()
+                assert got.headers[name] == (sent or "all_storage_classes_128K")
