@@ -97,7 +97,7 @@ void Expiry::Skip(const std::string& path, const std::string& why) {
 }
 
 Result<bool> Expiry::TakeTurn(const Volume& owner, const std::string& bucket, const std::string& progress) {
-  const int64_t began = time(nullptr);
+  const int64_t began = owner.NowUnixSeconds();
   // A time in the future wraps around, and counts as long ago.
   const uint64_t age = began + kTurnSeconds - ParseNumber(progress.substr(0, progress.find(' '))).value_or(0);
   const size_t mark = progress.find('>');
@@ -107,7 +107,8 @@ Result<bool> Expiry::TakeTurn(const Volume& owner, const std::string& bucket, co
     return false;
   std::optional<std::string> next = ended ? "" : progress.substr(mark + 1);
   CAIRN_ASSIGN_OR_RETURN(const bool resumable, NoteProgress(owner, bucket, next));
-  while (next && (!resumable || time(nullptr) < began + kTurnSeconds) && !client::ThreadInterrupted()) {
+  while (next && (!resumable || owner.NowUnixSeconds() < began + kTurnSeconds) &&
+         !client::ThreadInterrupted()) {
     CAIRN_ASSIGN_OR_RETURN(next, ExpirePage(owner, bucket, *next));
   }
   CAIRN_RETURN_IF_ERROR(NoteProgress(owner, bucket, next).status());
@@ -119,8 +120,8 @@ Result<bool> Expiry::NoteProgress(const Volume& owner, const std::string& bucket
   Steps steps;
   steps.ReplaceAttributes(
       bucket, {},
-      {{kExpiryAttribute,
-        StoredSetting(bucket, fmt::format("{} {} {}", time(nullptr), id_, next ? ">" + *next : ""))}});
+      {{kExpiryAttribute, StoredSetting(bucket, fmt::format("{} {} {}", owner.NowUnixSeconds(), id_,
+                                                            next ? ">" + *next : ""))}});
   const Status noted = owner.Commit(std::move(steps));
   if (noted.ok() || noted.code() == StatusCode::kNoSpace || noted.code() == StatusCode::kQuotaExceeded)
     return noted.ok();
@@ -167,7 +168,7 @@ Result<bool> Expiry::IsDue(const Volume& owner, const std::string& bucket, const
   const auto due = [&](std::optional<Fields> tags) {
     return ExpirationOf(lifecycle, {object.name(), SizeOf(object), AgesSince(object), std::move(tags)},
                         options_.day_seconds)
-               .unix_seconds <= time(nullptr);
+               .unix_seconds <= owner.NowUnixSeconds();
   };
   if (!IsFile(object) || !due(std::nullopt)) return false;
   if (due(Fields())) return true;
@@ -196,10 +197,10 @@ Status Expiry::AbortUploads(const Volume& owner, const std::string& bucket,
                             const Lifecycle& lifecycle) const {
   const Uploads uploads(owner, bucket);
   return uploads.ForEachOpen([&](const Upload& upload) {
-    const int64_t days =
-        (time(nullptr) - upload.directory.attr().btime().seconds() - 1) / options_.day_seconds;
+    const int64_t began = upload.directory.attr().btime().seconds();
     if (std::ranges::any_of(lifecycle.rules, [&](const LifecycleRule& rule) {
-          return rule.upload_days && std::cmp_greater_equal(days, *rule.upload_days) &&
+          return rule.upload_days &&
+                 DaysAfter(began, *rule.upload_days, options_.day_seconds) <= owner.NowUnixSeconds() &&
                  upload.record.key().starts_with(rule.prefix);
         }))
       (void)uploads.Abort(upload);  // or the next pass does

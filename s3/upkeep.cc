@@ -46,20 +46,28 @@ Upkeep::Upkeep(Cluster* cluster, Expiry* expiry, CertificateFiles* certificate, 
 Status Upkeep::SweepUploads() {
   cluster_.CloseIdleSessions();
   CAIRN_ASSIGN_OR_RETURN(const auto volumes, cluster_.AllVolumes());
-  const int64_t now = time(nullptr);
-  const Uploads::Expiry expiry{now - upload_expiry_seconds_,
-                               now - std::min(kAnswerKeptSeconds, upload_expiry_seconds_)};
   Status failure;
+  const auto goes_on = [&](const Status& swept, const std::string& where) {
+    if (swept.ok() || swept.code() == StatusCode::kReadOnly) return true;
+    failure = swept.WithContext("expiring the uploads of " + where);
+    return !Is(swept, kServiceUnavailable);
+  };
   for (const ServedVolume& served : *volumes) {
     const Volume& volume = served.volume;
-    const Status listed = volume.ForEachChild("", {}, [&](const Entry& bucket) {
-      if (!IsDirectory(bucket) || !MayBeBucket(bucket.name())) return true;
-      const Status swept = Uploads(volume, bucket.name()).Sweep(bucket, expiry);
-      if (swept.ok() || swept.code() == StatusCode::kReadOnly) return true;
-      failure = swept.WithContext("expiring the uploads of bucket " + bucket.name());
-      return !Is(swept, kServiceUnavailable);
-    });
-    if (!listed.ok()) failure = listed.WithContext("expiring uploads");
+    const int64_t now = volume.NowUnixSeconds();
+    const Uploads::Expiry expiry{now - upload_expiry_seconds_,
+                                 now - std::min(kAnswerKeptSeconds, upload_expiry_seconds_)};
+    const auto sweep_bucket = [&](const Entry& bucket) {
+      return !IsDirectory(bucket) || !MayBeBucket(bucket.name()) ||
+             goes_on(Uploads(volume, bucket.name()).Sweep(bucket, expiry), "bucket " + bucket.name());
+    };
+    // Idle parts that are left after that have no upload: a mount has copied them, or removed their bucket.
+    const auto sweep_parts = [&](const Entry& parts) {
+      return parts.attr().ctime().seconds() >= expiry.open_unix_seconds ||
+             goes_on(RemoveStrayParts(volume, parts.name(), parts), parts.name());
+    };
+    if (goes_on(volume.ForEachChild("", {}, sweep_bucket), volume.path() + "/") && served.top.writable())
+      goes_on(volume.ForEachPartsDirectory(sweep_parts), volume.path() + "/");
   }
   return failure;
 }

@@ -6,6 +6,7 @@
 
 #include "common/escape.h"
 #include "common/input_text.h"
+#include "s3/wire/content_encoding.h"
 #include "s3/wire/digests.h"
 #include "s3/wire/errors.h"
 #include "s3/wire/text.h"
@@ -121,15 +122,37 @@ void AddOwner(std::string_view element, uint32_t uid, XmlWriter* xml) {
 Result<bool> CheckReadConditions(const Request& request, const std::string& prefix, const Entry& entry) {
   const std::string etag = EtagOf(TagOf(entry));
   const int64_t modified = entry.attr().mtime().seconds();
+  // `cp -p` and `mv` bring new content with an old mtime. Only a client that sends that very time has seen
+  // it.
+  const int64_t arrived = std::max(AgesSince(entry), entry.named_seconds());
   const std::string_view match = request.Header(prefix + "if-match");
-  if (match.empty() ? modified > ParseDate(request.Header(prefix + "if-unmodified-since")).value_or(INT64_MAX)
-                    : !NamesEtag(match, etag))
+  const int64_t until = ParseDate(request.Header(prefix + "if-unmodified-since")).value_or(INT64_MAX);
+  if (match.empty() ? until != modified && arrived > until : !NamesEtag(match, etag))
     return Refuse(kPreconditionFailed, "a condition does not hold: the object has the ETag " + etag);
   std::string_view none_match = request.Header(prefix + "if-none-match");
   if (none_match.starts_with("W/")) none_match.remove_prefix(2);
   if (!none_match.empty()) return !NamesEtag(none_match, etag);
   const auto since = ParseDate(request.Header(prefix + "if-modified-since"));
-  return !since || modified > *since;
+  return !since || (*since != modified && arrived >= *since);
+}
+
+bool HasDoubtfulEncoding(const Entry& entry) {
+  return entry.attributes().contains("content-encoding") && MayHaveChanged(entry);
+}
+
+Result<Entry> WithCheckedEncoding(const ObjectReader& reader, TransferBuffer& buffer) {
+  Entry entry = reader.entry();
+  if (!HasDoubtfulEncoding(entry)) return entry;
+  std::string start;
+  const auto take = [&](std::string_view piece) {
+    start += piece;
+    return Status::Ok();
+  };
+  CAIRN_RETURN_IF_ERROR(
+      reader.Stream({0, std::min<uint64_t>(SizeOf(entry), kEncodingSampleBytes)}, buffer, take));
+  if (!FitsEncoding(entry.attributes().at("content-encoding"), start))
+    entry.mutable_attributes()->erase("content-encoding");
+  return entry;
 }
 
 }  // namespace cairn::s3

@@ -31,4 +31,9 @@ void AddOwner(std::string_view element, uint32_t uid, XmlWriter* xml);
 // Evaluates If-Match and the like, whose names begin with `prefix`. False: not modified.
 Result<bool> CheckReadConditions(const Request& request, const std::string& prefix, const Entry& entry);
 
+// Whether only the content can tell if the stored Content-Encoding still holds.
+bool HasDoubtfulEncoding(const Entry& entry);
+// The reader's entry, without a Content-Encoding that its content does not have.
+Result<Entry> WithCheckedEncoding(const ObjectReader& reader, TransferBuffer& buffer);
+
 }  // namespace cairn::s3

@@ -130,6 +130,7 @@ Result<ByteRange> CopiedRange(const Request& request, uint64_t size) {
 Status CreateMultipartUpload(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(Fields attributes, AttributesInRequest(call.request()));
   CAIRN_RETURN_IF_ERROR(AddCannedAcl(call, &attributes));
+  CAIRN_RETURN_IF_ERROR(CheckMayTag(call, attributes));
   CAIRN_ASSIGN_OR_RETURN(const ChecksumKind kind,
                          ParseChecksumName(call.request().Header("x-amz-checksum-algorithm")));
   const std::string_view type = call.request().Header("x-amz-checksum-type");
@@ -165,11 +166,12 @@ Status UploadPartCopy(Call& call) {
   CAIRN_ASSIGN_OR_RETURN(const uint64_t number, ParsePartNumber(call.request().Parameter("partNumber")));
   CAIRN_ASSIGN_OR_RETURN(const Upload upload, UploadOf(call));
   CAIRN_ASSIGN_OR_RETURN(const auto source, OpenCopySource(call));
+  CAIRN_ASSIGN_OR_RETURN(const Permissions permissions, PermissionsOf(call.volume(), source->entry().attr()));
   CAIRN_ASSIGN_OR_RETURN(const ByteRange range, CopiedRange(call.request(), SizeOf(source->entry())));
   if (range.length > kMaxPutBytes) return Refuse(kEntityTooLarge, "a part has at most 5 GiB");
   CAIRN_ASSIGN_OR_RETURN(const auto content, UploadsOf(call).StagePart(upload, number, range.length));
   CAIRN_RETURN_IF_ERROR(CopyWithDigests(*source, range, upload.record.checksum_kind(), call, content.get()));
-  CAIRN_RETURN_IF_ERROR(UploadsOf(call).PublishPart(upload, number, content.get()));
+  CAIRN_RETURN_IF_ERROR(UploadsOf(call).PublishPart(upload, number, content.get(), permissions));
   XmlWriter xml("CopyPartResult");
   xml.Add("ETag", EtagOf(content->tag())).Add("LastModified", IsoDate(time(nullptr)));
   AddChecksum(content->tag(), &xml);

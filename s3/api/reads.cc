@@ -85,7 +85,11 @@ Fields HeadersOfObject(const Call& call, const Entry& entry) {
   headers["ETag"] = EtagOf(TagOf(entry));
   headers["Last-Modified"] = HttpDate(entry.attr().mtime().seconds());
   headers["Accept-Ranges"] = "bytes";
-  if (const size_t tags = TagsOf(entry).size(); tags != 0)
+  if (const size_t tags = TagsOf(entry).size();
+      tags != 0 &&
+      call.requester()
+          .CheckNotDenied({"GetObjectTagging", call.request().query.contains("versionId")}, call.name())
+          .ok())
     headers["x-amz-tagging-count"] = std::to_string(tags);
   return headers;
 }
@@ -142,11 +146,18 @@ Status AddObjectParts(const Request& request, const Entry& entry, XmlWriter* xml
 
 Status GetObject(Call& call) {
   if (call.request().method == "HEAD") {
-    CAIRN_ASSIGN_OR_RETURN(const Entry entry, FindObject(call.volume(), call.name()));
+    CAIRN_ASSIGN_OR_RETURN(Entry entry, FindObject(call.volume(), call.name()));
+    if (HasDoubtfulEncoding(entry)) {
+      const auto reader = OpenObject(call.volume(), call.name());
+      const Result<Entry> checked =
+          reader.ok() ? WithCheckedEncoding(**reader, call.buffer()) : reader.status();
+      if (checked.ok()) entry = *checked;  // HEAD works without chunkservers
+    }
     return SendObject(call, entry, nullptr);
   }
   CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenObject(call.volume(), call.name()));
-  return SendObject(call, reader->entry(), reader.get());
+  CAIRN_ASSIGN_OR_RETURN(const Entry entry, WithCheckedEncoding(*reader, call.buffer()));
+  return SendObject(call, entry, reader.get());
 }
 
 Status GetObjectAttributes(Call& call) {

@@ -125,7 +125,8 @@ Status CopyObject(Call& call) {
   if (call.request().headers.contains("x-amz-copy-source-range"))
     return Refuse(kInvalidArgument, "only a part can be copied from a range");
   CAIRN_ASSIGN_OR_RETURN(const auto source, OpenCopySource(call));
-  CAIRN_ASSIGN_OR_RETURN(Target target, TargetOfCopy(call, source->entry()));
+  CAIRN_ASSIGN_OR_RETURN(const Entry original, WithCheckedEncoding(*source, call.buffer()));
+  CAIRN_ASSIGN_OR_RETURN(Target target, TargetOfCopy(call, original));
   CAIRN_ASSIGN_OR_RETURN(const ChecksumKind kind,
                          ParseChecksumName(call.request().Header("x-amz-checksum-algorithm")));
   const uint64_t size = SizeOf(source->entry());

@@ -120,11 +120,15 @@ Result<Lifecycle> ParseLifecycle(std::string_view xml) {
   return lifecycle;
 }
 
+int64_t DaysAfter(int64_t unix_seconds, uint64_t days, int64_t day_seconds) {
+  const int64_t due = std::min(unix_seconds, INT64_MAX / 2) + static_cast<int64_t>(days) * day_seconds;
+  return day_seconds == kDaySeconds ? (due / kDaySeconds + 1) * kDaySeconds : due + 1;
+}
+
 Expiration ExpirationOf(const Lifecycle& lifecycle, const AgingObject& object, int64_t day_seconds) {
-  const int64_t since = std::min(object.since_unix_seconds, INT64_MAX / 2) + 1;  // rounded up
   Expiration first;
   for (const LifecycleRule& rule : lifecycle.rules) {
-    const int64_t due = rule.days ? since + static_cast<int64_t>(*rule.days) * day_seconds
+    const int64_t due = rule.days ? DaysAfter(object.since_unix_seconds, *rule.days, day_seconds)
                                   : rule.date_unix_seconds.value_or(INT64_MAX);
     if (due < first.unix_seconds && Selects(rule, object)) first = {due, rule.id};
   }

@@ -34,6 +34,9 @@ struct Lifecycle {
 // Strict, since a filter that was not understood would delete too much.
 Result<Lifecycle> ParseLifecycle(std::string_view xml);
 
+// Rounded up to midnight UTC, as AWS does; to a second if the day is shortened.
+int64_t DaysAfter(int64_t unix_seconds, uint64_t days, int64_t day_seconds);
+
 struct AgingObject {
   std::string_view key;
   uint64_t size = 0;

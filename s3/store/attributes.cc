@@ -24,12 +24,17 @@ bool DescribesContent(std::string_view name) {
   });
 }
 
+bool MayHaveChanged(const Entry& entry) {
+  if (entry.attr().type() != proto::REGULAR || !entry.content_tag().empty()) return false;
+  // A mirror has no content tags, but it keeps the ctime.
+  const auto uploaded = entry.attributes().find(kUploadedAttribute);
+  return uploaded == entry.attributes().end() || uploaded->second != entry.attr().ctime().SerializeAsString();
+}
+
 Fields AttributesOf(const Entry& entry) {
   Fields attributes;
   for (const auto& attribute : entry.attributes()) attributes[attribute.first] = attribute.second;
-  // A mirror has no content tags, but it keeps the ctime.
-  if (entry.attr().type() == proto::REGULAR && entry.content_tag().empty() &&
-      ValueOf(attributes, kUploadedAttribute) != entry.attr().ctime().SerializeAsString())
+  if (MayHaveChanged(entry))
     std::erase_if(attributes, [](const auto& field) { return DescribesContent(field.first); });
   return attributes;
 }

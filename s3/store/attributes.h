@@ -18,6 +18,8 @@ inline constexpr std::string_view kUserMetadataPrefix = "x-amz-meta-";
 inline constexpr std::string_view kPublicRead = "public-read";
 inline constexpr std::string_view kAuthenticatedRead = "authenticated-read";
 
+// Whether a mount may have written the content since it was uploaded.
+bool MayHaveChanged(const Entry& entry);
 // Whether it is metadata that names a checksum, a time of modification or a size.
 bool DescribesContent(std::string_view name);
 // Without those, if the content may have changed since they were stored.

@@ -12,6 +12,8 @@ namespace cairn::s3 {
 namespace {
 
 constexpr size_t kPartsDeletedAtOnce = 64;
+constexpr int64_t kActivityMarkSeconds = 2;
+constexpr char kActivityAttribute[] = "active";
 
 std::string PartName(uint64_t number) { return fmt::format("{:05}", number); }
 
@@ -27,7 +29,17 @@ Entry WithoutHole(Entry part) {
 
 }  // namespace
 
+void Parts::MarkActive() const {
+  if (volume_.NowUnixSeconds() - entry_.attr().ctime().seconds() <= kActivityMarkSeconds) return;
+  // Only the ctime changes: an attribute that stayed would pass to the object.
+  Steps steps;
+  steps.ReplaceAttributes(path_, {}, {{kActivityAttribute, ""}});
+  steps.ReplaceAttributes(path_, {{kActivityAttribute, ""}}, {});
+  (void)volume_.Commit(std::move(steps));  // the work itself reports what is wrong
+}
+
 Result<std::unique_ptr<StagedObject>> Parts::Stage(uint64_t number, uint64_t expected_bytes) const {
+  MarkActive();
   uint64_t usual_bytes = volume_.has_settings() ? expected_bytes : 0;
   if (volume_.has_settings() && number > 1) {  // it may be the last, which is shorter
     CAIRN_ASSIGN_OR_RETURN(const Place first, volume_.Find(path_ + "/" + PartName(1)));
@@ -42,14 +54,15 @@ Result<std::unique_ptr<StagedObject>> Parts::Stage(uint64_t number, uint64_t exp
   return staged;
 }
 
-Status Parts::Publish(uint64_t number, StagedObject* content, Steps steps) const {
-  content->AddPut(path_ + "/" + PartName(number), {}, &steps).set_mode(0600);
+Status Parts::Publish(uint64_t number, StagedObject* content, const Fields& attributes, Steps steps) const {
+  content->AddPut(path_ + "/" + PartName(number), attributes, &steps).set_mode(0600);
   return content->Commit(std::move(steps));
 }
 
 Result<std::map<uint64_t, Entry>> Parts::List(uint64_t after, size_t limit) const {
   proto::ListChildren later;
   later.set_from(PartName(std::min(after, kMaxParts) + 1));
+  later.set_with_attributes(true);
   std::map<uint64_t, Entry> parts;
   CAIRN_RETURN_IF_ERROR(volume_.ForEachChild(path_, later, [&](const Entry& entry) {
     if (const auto number = ParseNumber(entry.name()); number && IsFile(entry))
@@ -61,6 +74,7 @@ Result<std::map<uint64_t, Entry>> Parts::List(uint64_t after, size_t limit) cons
 
 Status Parts::Assemble(const std::vector<Entry>& parts, const Heartbeat& heartbeat,
                        StagedObject* content) const {
+  MarkActive();
   const uint64_t span_bytes = kMaxSharedSlots * content->attr().chunk_bytes;
   std::vector<Span> spans;
   for (const Entry& part : parts) {
@@ -126,6 +140,16 @@ Status Parts::Delete(const StagedObject* voucher) const {
         !deleted.ok() && deleted.code() != StatusCode::kNotFound)
       return deleted;
   }
+}
+
+Status RemoveStrayParts(const Volume& volume, const std::string& path, const Entry& directory) {
+  const Volume owner = volume.AsOwnerOf(directory);
+  Steps steps;
+  steps.Add(Steps::Step::RMDIR, path);
+  Status removed = Parts(owner, path, directory).Delete(nullptr);
+  if (removed.ok()) removed = owner.Commit(std::move(steps));
+  if (removed.code() == StatusCode::kNotFound || removed.code() == StatusCode::kNotEmpty) return Status::Ok();
+  return removed;
 }
 
 }  // namespace cairn::s3

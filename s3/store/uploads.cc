@@ -11,6 +11,7 @@ namespace cairn::s3 {
 namespace {
 
 constexpr char kUploadAttribute[] = "upload";
+constexpr char kSourceAttribute[] = "source-permissions";  // of a part
 constexpr std::string_view kOpenPrefix = "open-";
 constexpr std::string_view kDonePrefix = "done-";
 constexpr size_t kMaxPartsAttributeBytes = 64 << 10;
@@ -103,21 +104,23 @@ Status Uploads::NotePartsInode(const std::string& id, proto::UploadRecord record
 
 Result<Parts> Uploads::PartsOf(const Upload& upload, const std::string& own_path) const {
   std::string path = upload.record.parts_path();
-  if (path.empty()) return Parts(volume_, own_path, InodeId(upload.directory.attr().inode()));
+  if (path.empty()) return Parts(volume_, own_path, upload.directory);
+  // In a copy of a bucket, the record must not lead to the original's parts.
+  const std::string within = volume_.path() + "/" + (path.starts_with(bucket_ + "/") ? "" : bucket_ + "/");
+  path.replace(0, path.find('/'), bucket_);
   CAIRN_ASSIGN_OR_RETURN(Place place, volume_.Find(path));
   if (!place.entry) {  // a mount may have renamed a directory above them
     const Result<std::string> moved = volume_.client().ShownPath(InodeId(upload.record.parts_inode()));
     if (moved.code() == StatusCode::kUnavailable || moved.code() == StatusCode::kTimeout)
       return moved.status();
-    if (moved.ok() && moved->starts_with(volume_.path() + "/"))
-      path = moved->substr(volume_.path().size() + 1);
+    if (moved.ok() && moved->starts_with(within)) path = moved->substr(volume_.path().size() + 1);
     CAIRN_ASSIGN_OR_RETURN(place, volume_.Find(path));
   }
   // The record is the user's to edit, and a sweep overrides permissions.
   if (!place.entry || !IsPartsDirectory(path) || !path.ends_with(upload.id) ||
       place.entry->attr().uid() != upload.directory.attr().uid())
     return Status(StatusCode::kNotFound, "the parts are gone");
-  return Parts(volume_, path, InodeId(place.entry->attr().inode()));
+  return Parts(volume_, path, *place.entry);
 }
 
 Result<Parts> Uploads::OpenParts(const Upload& upload) const {
@@ -163,11 +166,14 @@ Result<std::unique_ptr<StagedObject>> Uploads::StagePart(const Upload& upload, u
   return staged;
 }
 
-Status Uploads::PublishPart(const Upload& upload, uint64_t number, StagedObject* content) const {
+Status Uploads::PublishPart(const Upload& upload, uint64_t number, StagedObject* content,
+                            const std::optional<Permissions>& source) const {
   CAIRN_ASSIGN_OR_RETURN(const Parts parts, OpenParts(upload));
   Steps steps;
   steps.Require(Steps::Step::REQUIRE_INODE, OpenPath(upload.id), upload.directory);
-  return GoneAsNoSuchUpload(parts.Publish(number, content, std::move(steps)));
+  Fields attributes;
+  if (source && !EverybodyReads(*source)) attributes[kSourceAttribute] = EncodePermissions(*source);
+  return GoneAsNoSuchUpload(parts.Publish(number, content, attributes, std::move(steps)));
 }
 
 Result<std::map<uint64_t, Entry>> Uploads::ListParts(const Upload& upload, uint64_t after,
@@ -190,7 +196,11 @@ Status Uploads::Complete(Upload& upload, const std::vector<Entry>& parts, const 
   target.attributes.erase(kUploadAttribute);
   target.attributes[kPartsAttribute] = PartsAttribute(parts, upload.record.result());
   uint64_t size = 0;
-  for (const Entry& part : parts) size += SizeOf(part);
+  for (const Entry& part : parts) {
+    size += SizeOf(part);
+    if (const auto source = part.attributes().find(kSourceAttribute); source != part.attributes().end())
+      target.sources.insert(DecodePermissions(source->second));
+  }
   CAIRN_ASSIGN_OR_RETURN(const Parts stored, OpenParts(upload));
   client::Staging staging = StagingLike(volume_, parts.front());
   staging.want_write = false;  // that would need room for a chunk
@@ -226,12 +236,23 @@ Status Uploads::Erase(const Upload& ended) const {
   return IgnoringAbsence(volume_.Commit(std::move(steps)));
 }
 
-Status Uploads::Abort(const Upload& upload) const {
-  CAIRN_RETURN_IF_ERROR(GoneAsNoSuchUpload(volume_.Commit(Retire(upload))));
+Status Uploads::Abort(const Upload& upload, Steps conditions) const {
+  conditions.Append(Retire(upload));
+  CAIRN_RETURN_IF_ERROR(GoneAsNoSuchUpload(volume_.Commit(std::move(conditions))));
   const Volume owner = volume_.AsOwnerOf(upload.directory);
   (void)Uploads(owner, bucket_).Erase(upload);  // or the next sweep does
   if (!upload.record.parts_path().empty()) (void)CommitAndPrune(volume_, {bucket_, upload.record.key()}, {});
   return Status::Ok();
+}
+
+Status Uploads::AbortIfIdle(const Upload& upload, int64_t since_unix_seconds) const {
+  const Result<Parts> parts = PartsOf(upload, OpenPath(upload.id));
+  if (parts.code() == StatusCode::kNotFound || since_unix_seconds == INT64_MAX) return Abort(upload);
+  CAIRN_RETURN_IF_ERROR(parts.status());
+  if (parts->entry().attr().ctime().seconds() >= since_unix_seconds) return Status::Ok();
+  Steps unchanged;
+  unchanged.Require(Steps::Step::REQUIRE_VERSION, parts->path(), parts->entry());
+  return Abort(upload, std::move(unchanged));
 }
 
 Status Uploads::Sweep(const Entry& bucket, Expiry expiry) const {
@@ -250,7 +271,7 @@ Status Uploads::Sweep(const Entry& bucket, Expiry expiry) const {
     upload = UploadIn(place->entry.value_or(Entry()), upload.id).value_or(upload);
     Status swept;
     if (entry.attr().ctime().seconds() < (open ? expiry.open_unix_seconds : expiry.done_unix_seconds)) {
-      swept = open ? own.Abort(upload) : own.Erase(upload);
+      swept = open ? own.AbortIfIdle(upload, expiry.open_unix_seconds) : own.Erase(upload);
     } else if (!open && (entry.attr().size() != 0 || !upload.record.parts_path().empty())) {
       swept = own.DeleteParts(upload);
     }

@@ -38,7 +38,9 @@ class Uploads {
 
   Result<std::unique_ptr<StagedObject>> StagePart(const Upload& upload, uint64_t number,
                                                   uint64_t expected_bytes) const;
-  Status PublishPart(const Upload& upload, uint64_t number, StagedObject* content) const;
+  // A copied part has a `source`, which limits who may read the object.
+  Status PublishPart(const Upload& upload, uint64_t number, StagedObject* content,
+                     const std::optional<Permissions>& source = std::nullopt) const;
   // At most `limit` of those above `after`.
   Result<std::map<uint64_t, Entry>> ListParts(const Upload& upload, uint64_t after = 0,
                                               size_t limit = kMaxParts) const;
@@ -47,7 +49,7 @@ class Uploads {
   Status Complete(Upload& upload, const std::vector<Entry>& parts, const Conditions& conditions,
                   const Heartbeat& heartbeat) const;
   Status DeleteParts(const Upload& ended) const;
-  Status Abort(const Upload& upload) const;
+  Status Abort(const Upload& upload, Steps conditions = {}) const;
 
   // Removes the uploads of all users that were last changed before these times, and the parts of ended ones.
   struct Expiry {
@@ -65,6 +67,7 @@ class Uploads {
   Result<Parts> OpenParts(const Upload& upload) const;
   Status NotePartsInode(const std::string& id, proto::UploadRecord record) const;
   Steps Retire(const Upload& upload) const;
+  Status AbortIfIdle(const Upload& upload, int64_t since_unix_seconds) const;
   Status Erase(const Upload& ended) const;
 
   const Volume& volume_;

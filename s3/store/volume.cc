@@ -128,6 +128,23 @@ Status Volume::ForEachChild(const std::string& path, const proto::ListChildren& 
   return Status::Ok();
 }
 
+Status Volume::ForEachPartsDirectory(const std::function<bool(const Entry&)>& visit) const {
+  if (feature_level_ < kPowerCutFeatureLevel) return Status::Ok();
+  proto::ObjectRequest request;
+  request.set_parts_directories("");
+  do {
+    CAIRN_ASSIGN_OR_RETURN(proto::ObjectReply page, Query("", request));
+    for (Entry& entry : *page.mutable_entries()) {
+      entry.mutable_name()->erase(0, path_.size() + 1);
+      if (!visit(entry)) return Status::Ok();
+    }
+    request.set_parts_directories(page.next());
+  } while (!request.parts_directories().empty());
+  return Status::Ok();
+}
+
+int64_t Volume::NowUnixSeconds() const { return client_->objects()->NowUnixSeconds(); }
+
 Status Volume::Commit(Steps steps) const {
   CAIRN_CHECK(!view_, "a public reader came to change something");
   steps.commit_.set_root(root_.value());

@@ -20,9 +20,9 @@ namespace cairn::s3 {
 inline bool IsFile(const Entry& entry) { return entry.attr().type() == proto::REGULAR; }
 inline bool IsDirectory(const Entry& entry) { return entry.attr().type() == proto::DIRECTORY; }
 inline uint64_t SizeOf(const Entry& entry) { return IsFile(entry) ? entry.attr().size() : 0; }
-// The later of birth and modification, or `cp -p` would make a file expire at once.
+// Not the mtime alone, which `cp -p` sets back.
 inline int64_t AgesSince(const Entry& entry) {
-  return std::max(entry.attr().btime().seconds(), entry.attr().mtime().seconds());
+  return std::max({entry.attr().btime().seconds(), entry.attr().mtime().seconds(), entry.written_seconds()});
 }
 // For a file from a mount, one is made up that changes whenever the file may have.
 proto::ContentTag TagOf(const Entry& entry);
@@ -91,6 +91,8 @@ class Volume {
   const std::string& path() const { return path_; }
   // Whether the masters guard the settings of buckets, and share the chunks of parts.
   bool has_settings() const { return feature_level_ >= kScaleFeatureLevel; }
+  // By the master's clock.
+  int64_t NowUnixSeconds() const;
 
   Result<Place> Find(const std::string& path, bool with_rules = false) const;
   Result<Entry> Refresh(const Entry& entry) const;
@@ -100,6 +102,8 @@ class Volume {
   // Until `visit` returns false.
   Status ForEachChild(const std::string& path, const proto::ListChildren& op,
                       const std::function<bool(const Entry&)>& visit) const;
+  // Wherever they lie in the volume, each named by its path. Finds none below feature level 11.
+  Status ForEachPartsDirectory(const std::function<bool(const Entry&)>& visit) const;
   // As client::Objects::Commit.
   Status Commit(Steps steps) const;
 

@@ -8,7 +8,6 @@ import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
@@ -20,18 +19,6 @@ from history import History
 def site(namespaces, binaries, tmp_path_factory):
     with History.started(tmp_path_factory.mktemp("daemons"), binaries, "--metrics", "--s3") as made:
         yield made
-
-
-@pytest.fixture
-def memory_group():
-    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
-    group = Path(f"/sys/fs/cgroup/memory{own.get('memory', '/none')}/cairn-test-{os.urandom(4).hex()}")
-    try:
-        group.mkdir()
-    except OSError:
-        pytest.skip("this needs the memory controller of cgroup v1")
-    yield group
-    group.rmdir()
 
 
 def test_only_a_lasting_token_for_many_machines_is_reported_as_it_runs_out(site):

@@ -1,5 +1,5 @@
 cairn_test(s3_wire_test SOURCES limits_test.cc rules_test.cc wire_test.cc ../fuzz/s3_fuzz.cc ../fuzz/replay_test.cc DEPS cairn_s3_wire)
 target_compile_definitions(s3_wire_test PRIVATE CAIRN_CORPUS="${CMAKE_SOURCE_DIR}/tests/fuzz/s3_corpus" CAIRN_MUTATIONS=3000)
-foreach(name access clients expiry faults memory mounts objects parts policies requests slow web)
+foreach(name access clients expiry faults freshness memory mounts objects parts policies requests slow web)
   cairn_pytest(s3_${name}_test test_${name}.py TIMEOUT 600 LABELS cluster fuse)
 endforeach()

@@ -72,7 +72,13 @@ TEST(Lifecycles, RefuseAFilterThatTheyWouldReadAsEverything) {
     EXPECT_FALSE(RuleWith(filter).ok()) << filter;
   const auto sized = RuleWith("<Filter><ObjectSizeGreaterThan>5</ObjectSizeGreaterThan></Filter>");
   EXPECT_EQ(ExpirationOf(*sized, {"a", 5, 100}).unix_seconds, INT64_MAX);
-  EXPECT_EQ(ExpirationOf(*sized, {"a", 6, 100}).unix_seconds, 101 + kDaySeconds);
+  EXPECT_EQ(ExpirationOf(*sized, {"a", 6, 100}).unix_seconds, 2 * kDaySeconds);
+}
+
+// The example of AWS's guide: made on 2014-01-15 at 10:30 UTC, three days end as January 19 begins.
+TEST(LifecycleDays, EndAtMidnightUnlessTheyAreShortened) {
+  EXPECT_EQ(DaysAfter(1'389'781'800, 3, kDaySeconds), 1'390'089'600);
+  EXPECT_EQ(DaysAfter(100, 3, 10), 131);
 }
 
 TEST(BucketPolicies, RefuseWhatTheyWouldHaveToIgnore) {

@@ -86,6 +86,8 @@ def test_an_acl_shows_the_permissions_and_can_be_written_back(bucket):
 class Model:
     """Of one bucket, whose folder `open` is public by its policy."""
 
+    STEPS = "put copy delete acl edit chmod toggle_folder rename"
+
     def __init__(self, site, bucket, seed):
         self.site, self.bucket, self.rng = site, bucket, random.Random(seed)
         self.files, self.closed = {}, set()
@@ -147,20 +149,117 @@ class Model:
         assert got["Body"].read() == (self.bucket.path / key).read_bytes() == data
         assert got["Metadata"] == {"colour": "red"} | ({"md5chksum": data.hex()} if file["described"] else {})
         assert (hashlib.md5(data).hexdigest() in got["ETag"]) == file["described"]
+        self.check_readers(key, file, status, body)
+
+    def check_readers(self, key, file, status, body):
         mode = 0 if os.path.dirname(key) in self.closed else file["mode"]
         public = bool(mode & 0o004) and (file["public"] or key.startswith("open/"))
-        assert (body == data) if public else (status == 403)
+        assert (body == file["data"]) if public else (status == 403)
         for user, may in ((self.stranger, public), (self.colleague, mode & 0o040)):
             assert outcome(user.get, key) == ("ok" if may else "AccessDenied")
 
 
+class GroupsModel(Model):
+    """With groups, POSIX ACLs and denials. The kernel says who may read, of a twin of the file on tmpfs."""
+
+    STEPS = "copy copy copy_in_parts copy_in_parts delete delete chmod chgrp setfacl share_folder deny"
+    USERS = ((2000, [1000]), (2001, [500]), (2002, [500, 1000]), (2003, [600]), (2004, [600, 1000]), (7, [7]))
+
+    def __init__(self, site, bucket, seed):
+        super().__init__(site, bucket, seed)
+        self.users = {uid: site.new_key("--volume=v", f"--uid={uid}", f"--gid={groups[0]}",
+                                        f"--groups={groups[-1]}") for uid, groups in self.USERS}
+        self.denied = []
+        bucket.delete_bucket_policy()
+        bucket.path.chmod(0o755)
+
+    def readers(self, key):
+        twin, readers = self.site.directory.parent / "twin", set()
+        run("cp", "--remove-destination", "--preserve=mode,ownership", self.bucket.path / key, twin)
+        folder, own_groups = os.open(twin.parent, os.O_PATH), os.getgroups()
+        for uid, groups in self.USERS:
+            os.setgroups(groups)
+            os.seteuid(uid)
+            if os.access(twin.name, os.R_OK, dir_fd=folder, effective_ids=True):
+                readers.add(uid)
+            os.seteuid(0)
+        os.setgroups(own_groups)
+        os.close(folder)
+        return readers
+
+    def put(self, key, _):
+        self.bucket.put(key, b"a", Metadata={"md5chksum": "61", "colour": "red"})
+        self.store(key, b"a", True)
+
+    def copy(self, key, other):
+        self.bucket.delete_object(Key=other)
+        super().copy(key, other)
+        self.check_copy(key, other)
+
+    def copy_in_parts(self, key, other):
+        self.bucket.delete_object(Key=other)
+        made = self.bucket.create_multipart_upload(Key=other, ACL="private", Metadata={"colour": "red"})
+        upload = {"Key": other, "UploadId": made["UploadId"]}
+        part = self.bucket.upload_part_copy(**upload, PartNumber=1, CopySource=f"{self.bucket.name}/{key}")
+        if (self.bucket.path / other).parent.exists():
+            self.share_folder(other, None)
+        parts = [{"PartNumber": 1, "ETag": part["CopyPartResult"]["ETag"]}]
+        self.bucket.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+        self.store(other, self.files[key]["data"], False)
+        self.check_copy(key, other)
+
+    def check_copy(self, key, other):
+        assert self.readers(other) <= self.readers(key)
+        self.bucket.put(other + "-upload")
+        source, copy, upload = (run("getfacl", "-np", self.bucket.path / name).partition("\n")[2]
+                                for name in (key, other, other + "-upload"))
+        self.bucket.delete_object(Key=other + "-upload")
+        assert source != upload or self.readers(other) == self.readers(key), copy  # nobody loses needlessly
+
+    def chmod(self, key, _):
+        (self.bucket.path / key).chmod(self.rng.choice([0o604, 0o640, 0o644]))
+
+    def chgrp(self, key, _):
+        os.chown(self.bucket.path / key, -1, self.rng.choice([500, 1000]))
+
+    def acl_entry(self):
+        return self.rng.choice(["u:2000:", "u:7:", "g:600:", "g:1000:", "g::"]) + self.rng.choice("r-")
+
+    def setfacl(self, key, _):
+        run("setfacl", "-m", self.acl_entry(), self.bucket.path / key)
+
+    def share_folder(self, key, _):
+        folder = (self.bucket.path / key).parent
+        self.chgrp(folder, None)
+        folder.chmod(self.rng.choice([0o755, 0o2755]))
+        run("setfacl", *self.rng.choice([["-k"], ["-dm", self.acl_entry()]]), folder)
+
+    def deny(self, key, _):
+        new = self.rng.choice(self.USERS)[0], self.rng.choice(["GetObject", "GetObjectVersion"]), key
+        self.denied = [*self.denied[-2:], new]
+        members = ", ".join('"Statement": ' + json.dumps({
+            "Effect": "Deny", "Principal": str(uid), "Action": "s3:" + action,
+            "Resource": f"arn:aws:s3:::{self.bucket.name}/{name}"}) for uid, action, name in self.denied)
+        self.bucket.put_bucket_policy(Policy="{" + members + "}")
+
+    def check_readers(self, key, *_):
+        readers = self.readers(key)
+        for uid, access_key in self.users.items():
+            may = uid in readers
+            for action, query in (("GetObject", ""), ("GetObjectVersion", "?versionId=null")):
+                may &= (uid, action, key) not in self.denied
+                got = self.site.gateway.ask("GET", f"/{self.bucket.name}/{key}{query}", key=access_key)
+                assert got == (200 if may else "AccessDenied"), (uid, action)
+
+
+@pytest.mark.parametrize("kind, calls", [(Model, 120), (GroupsModel, 60)])
 @pytest.mark.parametrize("seed", range(int(os.environ.get("CAIRN_MODEL_RUNS", 10))))
-def test_random_calls_of_both_agree_with_a_model(site, bucket, seed):
+def test_random_calls_of_both_agree_with_a_model(site, bucket, kind, calls, seed):
     site.allow_public()
-    model = Model(site, bucket, seed)
-    for _ in range(120):
+    model = kind(site, bucket, seed)
+    for _ in range(calls):
         pair = model.rng.sample(["open/a", "open/b", "d/a", "d/b", "e/a"], 2)
-        steps = "put copy delete acl edit chmod toggle_folder rename" if pair[0] in model.files else "put"
+        steps = model.STEPS if pair[0] in model.files else "put"
         step = model.rng.choice(steps.split())
         print(step, pair)
         getattr(model, step)(*pair)
