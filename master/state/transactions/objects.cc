@@ -1,7 +1,6 @@
 #include "master/state/transactions/objects.h"
 
 #include <algorithm>
-#include <ranges>
 
 #include "common/escape.h"
 #include "common/object_names.h"
@@ -53,9 +52,11 @@ uint32_t RuledDepth(const MetaReader& reader, InodeId directory, uint32_t depth)
 int64_t NamedSince(const MetaReader& reader, std::string_view path) {
   int64_t since = 0;
   InodeId at = kRootInode;
-  for (const auto name : std::views::split(path, '/')) {
+  while (!path.empty()) {
+    const std::string_view name = path.substr(0, path.find('/'));
+    path.remove_prefix(std::min(path.size(), name.size() + 1));
     if (name.empty()) continue;
-    const auto dentry = LoadDentry(reader, at, std::string_view(name.begin(), name.end()));
+    const auto dentry = LoadDentry(reader, at, name);
     if (!dentry) break;
     since = std::max(since, dentry->named_seconds());
     at = InodeId(dentry->inode());
