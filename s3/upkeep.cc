@@ -4,6 +4,7 @@
 
 #include "common/escape.h"
 #include "common/log.h"
+#include "common/object_names.h"
 #include "s3/store/uploads.h"
 #include "s3/wire/errors.h"
 #include "s3/wire/text.h"
@@ -29,6 +30,21 @@ std::jthread Repeat(int64_t seconds, std::function<Status()> work) {
         CAIRN_LOG(Warning, "{}", EscapeLine(problem));
     }
   });
+}
+
+// Parts that a mount has copied, or taken from their bucket, alone or with the whole of it.
+Status SweepStrays(const Volume& volume, const Entry& found, const Uploads::Expiry& expiry) {
+  const std::string& path = found.name();
+  if (IsPartsDirectory(path)) {
+    const bool idle = found.attr().ctime().seconds() < expiry.open_unix_seconds;
+    return idle ? RemoveStrayParts(volume, path, found) : Status::Ok();
+  }
+  const std::string former_bucket = path.substr(0, path.rfind('/'));
+  if (former_bucket == path || MayBeBucket(former_bucket)) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const Place place, volume.AsOwnerOf(found).Find(path));
+  // Below a bucket's top, clients may put objects under that name.
+  if (!place.entry || AttributesOf(*place.entry).contains(kDirectoryAttribute)) return Status::Ok();
+  return Uploads(volume, former_bucket).Sweep(found, expiry);
 }
 
 }  // namespace
@@ -61,10 +77,8 @@ Status Upkeep::SweepUploads() {
       return !IsDirectory(bucket) || !MayBeBucket(bucket.name()) ||
              goes_on(Uploads(volume, bucket.name()).Sweep(bucket, expiry), "bucket " + bucket.name());
     };
-    // Idle parts that are left after that have no upload: a mount has copied them, or removed their bucket.
     const auto sweep_parts = [&](const Entry& parts) {
-      return parts.attr().ctime().seconds() >= expiry.open_unix_seconds ||
-             goes_on(RemoveStrayParts(volume, parts.name(), parts), parts.name());
+      return goes_on(SweepStrays(volume, parts, expiry), parts.name());
     };
     if (goes_on(volume.ForEachChild("", {}, sweep_bucket), volume.path() + "/") && served.top.writable())
       goes_on(volume.ForEachPartsDirectory(sweep_parts), volume.path() + "/");

@@ -137,7 +137,11 @@ def test_parts_expire_wherever_they_are_but_only_when_idle(site, bucket):
     other.upload("team/f", b"part")
     run("cp", "-r", other.path / "team", bucket.path / "copied")
     os.rename(other.path / "team", bucket.path / "moved")
-    run("rm", "-r", other.path)
+    other.upload("f", b"part")
+    run("cp", "-r", other.path, bucket.path / "twin")
+    os.rename(other.path, bucket.path / "whole")
+    lookalike = f"backup/.cairn-s3/open-{48 * '0'}/00001"
+    bucket.put_object(Key=lookalike, Body=b"object")
     upload, _ = with_own_quota(site, bucket).upload("team/f", b"part")
     gateway = Gateway(site, "--upload-expiry-seconds=10")
     began = time.monotonic()
@@ -146,11 +150,12 @@ def test_parts_expire_wherever_they_are_but_only_when_idle(site, bucket):
         # Parts that only begin count too.
         site.gateway.begin("PUT", f"/{bucket.name}/team/f?partNumber=2&uploadId={upload['UploadId']}", b"x",
                            {"content-length": 2}).close()
-        left = os.listdir(bucket.path / "copied") + os.listdir(bucket.path / "moved")
+        left = any(os.listdir(bucket.path / name) for name in ("copied", "moved", "twin", "whole"))
         return time.monotonic() > began + 22 and not left
 
     assert wait_until(swept, 60, pause_s=0.5)
     assert outcome(bucket.list_parts, **upload) == "ok"
+    assert bucket.get(lookalike) == b"object"
     assert wait_until(lambda: not os.listdir(bucket.path / "team"))
     gateway.process.kill()
     site.cairn("fsck")

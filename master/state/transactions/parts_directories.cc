@@ -16,6 +16,8 @@ namespace {
 constexpr std::string_view kPartsIndexPrefix = "s3-parts/";  // volume's root:8 parent:8 name
 constexpr int kPartsDirectoriesPerPage = 100;
 
+bool HoldsParts(std::string_view name) { return name == kUploadsDirectory || IsPartsDirectory(name); }
+
 std::string PartsIndexKey(const Directory& parent, std::string_view name) {
   return keys::Key(kPartsIndexPrefix, RootOfVolume(parent.record.volume()), parent.inode, name);
 }
@@ -23,12 +25,12 @@ std::string PartsIndexKey(const Directory& parent, std::string_view name) {
 }  // namespace
 
 void IndexPartsDirectory(Context& c, const Directory& parent, std::string_view name) {
-  if (IsPartsDirectory(name) && FeatureLevel(c.txn()) >= kPowerCutFeatureLevel)
+  if (HoldsParts(name) && FeatureLevel(c.txn()) >= kPowerCutFeatureLevel)
     c.txn().Put(Family::kMeta, PartsIndexKey(parent, name), "");
 }
 
 void UnindexPartsDirectory(Context& c, const Directory& parent, std::string_view name) {
-  if (IsPartsDirectory(name)) c.txn().Delete(Family::kMeta, PartsIndexKey(parent, name));
+  if (HoldsParts(name)) c.txn().Delete(Family::kMeta, PartsIndexKey(parent, name));
 }
 
 proto::ObjectReply ListPartsDirectories(const MetaReader& reader, InodeId volume_root,
