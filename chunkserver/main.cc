@@ -59,6 +59,7 @@ struct Flags {
   std::vector<std::string> masters;
   std::string identity;
   std::vector<std::string> data;
+  std::vector<std::string> adopt;
   std::string listen = "127.0.0.1:9410";
   std::string advertise;
   std::string zone;
@@ -106,6 +107,13 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   app.add_option("--identity", f.identity, "what `cairn join` stored (default: found below ~/.config/cairn and /etc/cairn)")
       ->type_name("DIR");
   app.add_option("--data", f.data, "data directory, one per disk; may be repeated")->required();
+  app.add_option("--adopt", f.adopt, "take over the data directories that belong to this server, such as cs3, with their replicas; may be repeated")
+      ->type_name("SERVER")
+      ->delimiter(',')
+      ->check([](const std::string& text) {
+        const bool is_id = text.size() > 2 && text.starts_with("cs") && text[2] != '0' && text.find_first_not_of("0123456789", 2) == std::string::npos;
+        return is_id ? std::string() : QuoteInput(text) + " is not a server's id, such as cs3";
+      });
   app.add_option("--listen", f.listen, "address of the data plane; port 0 takes a free one")
       ->capture_default_str()
       ->check(address)
@@ -281,12 +289,15 @@ std::optional<std::vector<Disk>> ConfiguredDisksNow(int argc, char** argv, const
   return disks;
 }
 
+bool Adopts(const Flags& flags, const DiskIdentity& disk) { return std::ranges::count(flags.adopt, ToString(disk.server)) != 0; }
+
 // A disk that cannot be read takes only its own chunks away; one that belongs to somebody else ends the
 // start.
 Result<std::vector<Disk>> OpenDisks(const Flags& flags, LoadProgress* progress) {
   std::vector<Disk> disks = ConfiguredDisks(flags);
   OnEachDisk(disks.size(), [&](uint32_t i) { OpenDisk(flags, progress, &disks[i]); });
-  for (const Disk& disk : disks) {
+  for (Disk& disk : disks) {
+    if (disk.store && Adopts(flags, disk.store->identity())) disk.former_server = disk.store->identity().server;
     if (disk.store) continue;
     const StatusCode code = disk.open_error.code();
     if ((code != StatusCode::kIoError && code != StatusCode::kCorrupt) || disks.size() == 1) return disk.open_error;
@@ -394,8 +405,12 @@ int Main(int argc, char** argv) {
   }
   LoadProgress progress;
   options.load_progress = &progress;
+  const auto own_identity = [&flags](const std::string& directory) -> Result<DiskIdentity> {
+    CAIRN_ASSIGN_OR_RETURN(const DiskIdentity identity, ReadIdentity(directory));
+    return Adopts(flags, identity) ? DiskIdentity() : identity;
+  };
   auto loading = std::make_unique<LoadingReporter>(
-      LoadingReporter::Options{flags.data, ReadIdentity, options.control.masters, options.identity}, &progress);
+      LoadingReporter::Options{flags.data, own_identity, options.control.masters, options.identity}, &progress);
   Result<std::vector<Disk>> disks = OpenDisks(flags, &progress);
   if (!disks.ok()) return Fail(flags, disks.status(), ExitCodeOf(disks.status()));
 

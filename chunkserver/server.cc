@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
 #include <list>
 #include <mutex>
 #include <thread>
@@ -45,6 +46,15 @@ Uuid BootUuid() {
   return boot;
 }
 
+// Each server numbers the versions of its marks by itself, so an old mark on an adopted disk could pass for the newest.
+void DropMarksOfAdoptedDisks(const DiskTable& disks) {
+  for (size_t disk = 0; disk < disks.count(); ++disk) {
+    if (!disks.former_server(disk)) continue;
+    std::error_code ignored;  // the master's next word replaces it
+    for (const char* mark : {"CLOSED", "HISTORY", "MASTERS", "RESTORES"}) std::filesystem::remove(disks.path(disk) + "/index/" + mark, ignored);
+  }
+}
+
 }  // namespace
 
 DiskWorkOptions DiskWorkOf(const ServerOptions& options) {
@@ -60,6 +70,7 @@ class ChunkServer::Impl {
     CAIRN_ASSIGN_OR_RETURN(disks_, DiskSet::Make(std::move(disks), options_.load_progress));
     disks_->SetSyncInterval(options_.sync_interval_ms);
     const DiskIdentity on_disk = disks_->identity();
+    if (on_disk.server) DropMarksOfAdoptedDisks(*disks_);
     if (on_disk.cluster) disks_->AwaitMaster();  // before anybody can ask; a server that never joined promised nothing
     if (on_disk.cluster && options_.control.rules.Hold(ServerRule::kStartAwaitsMaster)) disks_->HoldWriters();
     disks_->CloseEpochsBelow(ClosedEpochsKeeper(disks_->ReadableDirectories()).Get());

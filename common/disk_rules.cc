@@ -2,8 +2,52 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
+
+#include "common/move_room.h"
 
 namespace cairn {
+namespace {
+
+// Takes `bytes` off the fullest disks (sign 1) or adds them to the emptiest (-1), so that those end level.
+void LevelDisks(const std::vector<DiskFill>& disks, std::vector<size_t> group, double bytes, double sign,
+                std::vector<int64_t>* given) {
+  const auto height = [&](size_t i) { return sign * disks[i].ratio(); };
+  std::ranges::sort(group, std::greater(), height);
+  double used = -bytes;
+  double capacity = 0;
+  size_t count = 0;
+  for (; count < group.size() && (count == 0 || height(group[count]) > used / capacity); ++count) {
+    used += sign * static_cast<double>(disks[group[count]].used_bytes);
+    capacity += static_cast<double>(disks[group[count]].capacity_bytes);
+  }
+  group.resize(count);
+  for (const size_t i : group) {
+    (*given)[i] += static_cast<int64_t>(sign * (height(i) - used / capacity) *
+                                        static_cast<double>(disks[i].capacity_bytes));
+  }
+}
+
+}  // namespace
+
+uint64_t RoomForDiskMoves(const std::vector<DiskRoom>& targets) {
+  std::set<std::string_view> counted;
+  uint64_t room = 0;
+  for (const DiskRoom& disk : targets) {
+    if (disk.file_system.empty() || counted.insert(disk.file_system).second)
+      room += RoomForMoves(disk.free_bytes, disk.reserve_bytes, disk.total_bytes);
+  }
+  return room;
+}
+
+uint64_t RoomBesideTrash(const std::vector<DiskRoom>& staying, uint64_t trash_margin_bytes) {
+  std::set<std::string_view> counted;
+  uint64_t free = 0;
+  for (const DiskRoom& disk : staying) {
+    if (disk.file_system.empty() || counted.insert(disk.file_system).second) free += disk.above_reserve();
+  }
+  return free - std::min(free, trash_margin_bytes);
+}
 
 bool HasTag(std::string_view tags, std::string_view tag) {
   if (tag.empty()) return true;
@@ -41,17 +85,15 @@ std::vector<int64_t> BytesToGive(const std::vector<DiskFill>& disks, double thre
     const auto above = [&](size_t i, double percent) {
       return (disks[i].ratio() - all.ratio() - percent / 100) * static_cast<double>(disks[i].capacity_bytes);
     };
-    double uneven = 0;
     double excess = 0;
     double lack = 0;
     for (const size_t i : group) {
-      uneven += std::max(0.0, above(i, 0));
       excess += std::max(0.0, above(i, threshold_percent));
       lack += std::max(0.0, -above(i, -threshold_percent));
     }
-    if (uneven < 1) continue;
-    for (const size_t i : group)
-      given[i] = static_cast<int64_t>(above(i, 0) * std::max(excess, lack) / uneven);
+    const double bytes = std::max(excess, lack);
+    if (bytes < 1) continue;
+    for (const double sign : {1, -1}) LevelDisks(disks, group, bytes, sign, &given);
   }
   return given;
 }

@@ -9,10 +9,10 @@ cairn_library(cairn_master_cores
     runtime/conversions.cc
     placement/copysets.cc placement/no_place.cc placement/placement.cc placement/placement_index.cc servers/chunk_placer.cc
     servers/commander.cc servers/disk_roster.cc servers/latency_watch.cc servers/policy_fit.cc
-    servers/server_registry.cc servers/spread.cc servers/usable_space.cc
+    servers/server_registry.cc servers/spread.cc servers/usable_space.cc servers/copy_fit.cc servers/spare_room.cc
     sessions/lease_table.cc sessions/session_registry.cc
     chunks/chunk_history.cc
-    repair/chunk_policy.cc repair/repair_planner.cc repair/stripe_planner.cc servers/cold_placement.cc
+    repair/chunk_policy.cc repair/repair_planner.cc repair/spare_planner.cc repair/stripe_planner.cc servers/cold_placement.cc
     rebalance/rebalance_planner.cc rebalance/rebalance_scope.cc
     health/policy_census.cc health/master_findings.cc
   DEPS cairn_common cairn_proto cairn_master_state)
@@ -37,13 +37,14 @@ cairn_library(cairn_master_core
     gc/erasure.cc gc/reclaim_op.cc gc/released_chunks.cc gc/trash_keeper.cc
     repair/chunk_loss.cc repair/copy_peers.cc repair/power_loss.cc repair/repair_manager.cc
     repair/repair_scanner.cc repair/repair_stats.cc repair/repair_steps.cc repair/repair_writers.cc
+    repair/chunk_assessor.cc repair/last_copy_search.cc repair/repair_backlog.cc
     repair/replica_audit.cc repair/replica_check.cc repair/replica_patrol.cc
     repair/content_comparer.cc requests/compare_op.cc
     chunks/form_adoption.cc repair/stripes.cc cold/cold_keeper.cc cold/cooler.cc cold/form_switch.cc cold/warmer.cc
-    cold/conversion_room.cc repair/repair_classes.cc recovery/restore_witnesses.cc repair/copy_speed.cc
+    cold/conversion_room.cc recovery/restore_witnesses.cc repair/copy_speed.cc
     rebalance/move_finder.cc rebalance/rebalance_preview.cc rebalance/rebalancer.cc health/health_mark.cc
     health/findings.cc health/health_watch.cc health/policy_change.cc health/policy_check.cc health/policy_preview.cc
-    control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
+    control/disk_adoption.cc control/server_announcer.cc control/server_keeper.cc control/server_membership.cc
     control/server_messages.cc
     requests/chunk_forks.cc requests/object_op.cc requests/transaction_op.cc requests/transaction_request.cc
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc requests/large_commits.cc
@@ -75,6 +76,7 @@ target_sources(cairn_master_core PRIVATE
   feed/feed_cursor.cc feed/feed_op.cc feed/feed_service.cc feed/feed_view.cc feed/manage_feed_op.cc feed/watch_ops.cc)
 target_sources(cairn_master_core PRIVATE repair/power_cut_watch.cc requests/rollbacks_op.cc admin/admin_rollbacks.cc)
 target_sources(cairn_master_core PRIVATE health/token_findings.cc)
+target_sources(cairn_master_core PRIVATE admin/impact_count.cc rebalance/balance_loop.cc rebalance/goal_survey.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_request_traits cairn_security)
 
 add_subdirectory(console)

@@ -66,6 +66,7 @@ JobsHardware::Disk& JobsHardware::DiskOf(uint32_t server, uint64_t chunk) {
 
 void JobsHardware::ReadForClient(Server& server, Disk& disk) {
   server.pace.ClientServed(now_ns_);
+  server.pace.CountTraffic(static_cast<uint32_t>(&disk - server.disks.data()), kPieceBytes);
   At(Access(disk, kPieceBytes, false), [this, &server, &disk] {
     ++server.reads;
     const double mean_ns = static_cast<double>(kSeekNanos + DiskNanos(kPieceBytes)) * (1 / client_load_ - 1);

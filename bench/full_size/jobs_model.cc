@@ -1,6 +1,7 @@
 #include "bench/full_size/jobs_model.h"
 
 #include <algorithm>
+#include <map>
 
 #include "bench/full_size/jobs_hardware.h"
 #include "common/check.h"
@@ -62,6 +63,9 @@ class JobsModel {
 
   void DescribeDisks(uint32_t server, google::protobuf::RepeatedPtrField<proto::DiskInfo>* disks) {
     const bool last = server == options_.servers;
+    uint64_t held = 0;
+    for (const auto& [chunk, replica] : h_.replicas(server).all()) held += replica.state.length;
+    const uint64_t gained = populated_ ? held - held_at_start_.try_emplace(server, held).first->second : 0;
     disks->Clear();
     for (uint64_t i = 0; i < JobsHardware::kDisks; ++i) {
       proto::DiskInfo* disk = disks->Add();
@@ -70,7 +74,7 @@ class JobsModel {
       disk->set_total_bytes(kDiskBytes);
       disk->set_chunks(h_.replicas(server).all().size() / JobsHardware::kDisks);
       // So much that a new server has to take a replica of most chunks.
-      disk->set_used_bytes(last || !fills() ? 0 : data_bytes_ * 3 / 4 / JobsHardware::kDisks);
+      disk->set_used_bytes(fills() ? ((last ? 0 : data_bytes_ * 3 / 4) + gained) / JobsHardware::kDisks : 0);
       // Placement follows free space, so the last server gets a replica of nearly every chunk.
       disk->set_free_bytes(populated_ || last ? kDiskBytes - disk->used_bytes() : kDiskBytes / 1000);
       disk->set_failed(last && i == 0 && disk_failed_);
@@ -133,6 +137,10 @@ class JobsModel {
       const uint64_t copies = status.repaired_chunks() + status.moved_chunks();
       if (std::exchange(result_.copies, copies) != copies) advanced_seconds = result_.seconds;
       result_.finished = copies > 0 && status.jobs().empty();
+      // A rebalancing then waits for reports, for a time that does not grow with its size.
+      if (fills() && copies > 0 && status.rebalance().moves_running() == 0 &&
+          status.rebalance().moved_bytes() >= status.rebalance().planned_bytes() / 100 * 99)
+        result_.finished = true;
       for (const proto::JobProgress& job : status.jobs()) {
         if (halfway_seconds != 0 || job.kind() == "scan" || job.done() * 2 < job.total()) continue;
         halfway_seconds = result_.seconds;
@@ -174,6 +182,7 @@ class JobsModel {
   master::Harness h_{WithoutRepairGrace()};
   JobsHardware hardware_;
   JobsModelResult result_;
+  std::map<uint32_t, uint64_t> held_at_start_;
   uint32_t up_ = 0;
   uint64_t data_bytes_ = 0;
   uint64_t steps_ = 0;

@@ -32,15 +32,34 @@ class MasterWorks {
         names_{std::min<uint64_t>(files, 1'000'000), 1'000'000},
         chunks_{std::min<uint64_t>(files * 16 / 100, 160'000), 160'000} {}
 
-  bool Run() {
-    const InodeId first = rig_.AddFiles("0", names_.here, 1);
+  using Rows = std::pair<std::string_view, void (MasterWorks::*)()>;
+  // In the order in which they run. Each can run alone.
+  static std::vector<Rows> AllRows() {
+    return {{"whatif", &MasterWorks::WhatIf},
+            {"losses", &MasterWorks::Losses},
+            {"policy", &MasterWorks::Policy},
+            {"status", &MasterWorks::ShowStatus},
+            {"failover", &MasterWorks::FailOver},
+            {"list", &MasterWorks::Listing},
+            {"large-files", &MasterWorks::LargeFiles},
+            {"trash", &MasterWorks::Trash},
+            {"fsck", &MasterWorks::Fsck},
+            {"overload", &MasterWorks::Overload},
+            {"snapshots", &MasterWorks::Snapshots},
+            {"last-copy", &MasterWorks::LastCopy},
+            {"lost-servers", &MasterWorks::LostServers}};
+  }
+
+  // No names: all rows.
+  bool Run(const std::set<std::string_view>& names, bool timed) {
+    rig_.Settle();
+    rig_.clock().slowdown = timed ? 1 : 0;
+    first_ = rig_.AddFiles("0", names_.here, 1);
     for (uint64_t made = names_.here; made < files_.here; made += names_.here)
       rig_.AddFiles(std::to_string(made), std::min(names_.here, files_.here - made), 1);
-    WholeCluster(first);
-    LargeFiles();
-    Trash();
-    Measure("check metadata", files_, [this] { OffTheCore([](const MetaReader& meta) { Check(meta); }); });
-    Snapshots();
+    for (const auto& [name, run] : AllRows()) {
+      if (names.empty() || names.contains(name)) (this->*run)();
+    }
     return within_limit_;
   }
 
@@ -51,15 +70,18 @@ class MasterWorks {
     run();
     const Cost cost = rig_.TakeCost();
     within_limit_ &= cost.most_round_keys <= RoundBudget::kLimitKeys;
+    const double other_s = std::exchange(other_cpu_s_, 0);
     rusage usage{};
     getrusage(RUSAGE_SELF, &usage);
     std::cout
         << fmt::format(
                R"({{"work": "{}", "size": {}, "reference_size": {}, "cpu_s": {:.4f}, "memory_mib": {}, )"
-               R"("longest_round_ms": {:.1f}, "most_round_keys": {}, "virtual_s": {:.1f}, "disk_mib": {}}})",
-               work, size.here, size.reference, cost.cpu_s + std::exchange(other_cpu_s_, 0),
-               usage.ru_maxrss / 1024, cost.longest_round_ms, cost.most_round_keys,
-               static_cast<double>(rig_.now_ns() - began_ns) / 1e9, rig_.store().used_bytes() >> 20)
+               R"("longest_round_ms": {:.1f}, "most_round_keys": {}, "elapsed_s": {:.4f}, )"
+               R"("longest_wait_s": {:.2f}, "disk_mib": {}}})",
+               work, size.here, size.reference, cost.cpu_s + other_s, usage.ru_maxrss / 1024,
+               cost.longest_round_ms, cost.most_round_keys,
+               static_cast<double>(rig_.now_ns() - began_ns) / 1e9 + other_s,
+               static_cast<double>(cost.longest_wait_ns) / 1e9, rig_.store().used_bytes() >> 20)
         << std::endl;
   }
 
@@ -70,25 +92,119 @@ class MasterWorks {
     other_cpu_s_ += ThreadCpuSeconds() - before_s;
   }
 
-  void WholeCluster(InodeId directory) {
-    Measure("scan after a policy change", files_, [&] {
-      SetTrash(directory, 0);
-      rig_.Settle();
-    });
+  void UntilScanned() {
+    rig_.RunUntil([this] { return !rig_.parts().repair.scanning(); });
+  }
+
+  void Policy() {
+    const auto change = [this](const char* work, InodeId directory) {
+      UntilScanned();
+      Measure(work, files_, [&] {
+        SetTrash(directory, 0);
+        UntilScanned();
+      });
+    };
+    change("policy change over 1,000 files", rig_.AddFiles("few", 1000, 1));
+    change("policy change at the root", kRootInode);
+    rig_.Settle();
+  }
+
+  void ShowStatus() {
     Measure("status", files_, [this] { rig_.AskStatus(); });
+  }
+
+  void FailOver() {
     Measure("failover, until healthy", files_, [this] {
       rig_.FailOver();
       rig_.RunUntil([this] { return rig_.AskStatus().health() == "healthy"; });
     });
     Measure("failover, checks after that", files_, [this] { rig_.Settle(); });
+  }
+
+  void WhatIf() {
     Measure("whatif, maintenance check", files_, [this] {
       OffTheCore(
           [this](const MetaReader& meta) { ComputeImpact(meta, rig_.parts().servers, {ServerId(1)}, 0); });
     });
-    Measure("list a directory", names_, [&] { List(directory); });
+  }
+
+  void Listing() {
+    Measure("list a directory", names_, [this] { List(first_); });
+  }
+
+  void Fsck() {
+    Measure("check metadata", files_, [this] { OffTheCore([](const MetaReader& meta) { Check(meta); }); });
+  }
+
+  int CountLosses() {
+    int ranges = 0;
+    proto::LossesRequest request;
+    do {
+      std::optional<proto::LossesResponse> page;
+      rig_.parts().inbox.Post([&] { page = rig_.parts().loss_admin.AnswerLosses(request); });
+      rig_.RunUntil([&] { return page.has_value(); });
+      CAIRN_CHECK(page->status().code() == 0, page->status().message());
+      ranges += page->ranges_size();
+      request.set_after(page->next());
+    } while (request.after() != 0);
+    return ranges;
+  }
+
+  void Losses() {
+    Measure("loss list", files_, [this] { CountLosses(); });
+  }
+
+  // The worst case: the two servers share only the newest chunks, and a client keeps the master busy.
+  void LastCopy() {
+    rig_.AddFiles("last", 100, 1, /*spacing=*/1);
+    Measure("first repair of a last copy", files_, [this] {
+      for (const uint32_t server : {1, 2}) rig_.StopServer(server);
+      proto::Request request;
+      request.mutable_get_attr()->set_inode(kRootInode.value());
+      while (rig_.copies() == 0) {
+        rig_.Call(request);
+        rig_.clock().Advance(kNanosPerMilli);
+      }
+    });
+  }
+
+  void LostServers() {
+    rig_.AddFiles("lost", 100, 1, /*spacing=*/1);
+    Measure("scans for three lost servers", files_, [this] {
+      for (const uint32_t server : {1, 2, 3}) rig_.StopServer(server);
+      UntilScanned();
+    });
+    Measure("loss list after them", files_, [this] { CAIRN_CHECK(CountLosses() > 0); });
+  }
+
+  // A restart amid large deletes, on a machine that gives the master a fiftieth of a core.
+  void Overload() {
+    const InodeId kept = rig_.AddFiles("kept", 1, chunks_.here / 10);
+    const uint64_t snapshot = TakeSnapshot("overload");
+    const InodeId cut = rig_.Find(rig_.AddFiles("cut", 1, chunks_.here / 5), "0");
+    Unlink(kept, "0");
+    rig_.Send(LeaseRequest(cut, /*truncate=*/true));
+    rig_.RunUntil([this] { return CountersOf(rig_.parts().meta).deleting > 0; });
+    rig_.clock().slowdown *= 50;
+    Measure("restart on a starved machine", chunks_, [this] {
+      rig_.FailOver();
+      rig_.RunUntil(
+          [this] { return rig_.parts().recoveries.empty() && CountersOf(rig_.parts().meta).deleting == 0; });
+    });
+    rig_.clock().slowdown /= 50;
+    RemoveSnapshot(snapshot);
+    rig_.Settle();
+  }
+
+  void RemoveSnapshot(uint64_t snapshot) {
+    proto::SnapshotRequest request;
+    request.mutable_remove()->set_id(snapshot);
+    rig_.Call(request);
+    rig_.RunUntil([this] { return SnapshotsOf(rig_.parts().meta, 0).empty(); });
   }
 
   void LargeFiles() {
+    const uint64_t before = CountersOf(rig_.parts().meta).chunks;
     const InodeId directory = rig_.AddFiles("large", 3, chunks_.here);
     const InodeId file = rig_.Find(directory, "0");
     const auto measure = [this](const char* work, const std::function<void()>& run) {
@@ -118,14 +234,9 @@ class MasterWorks {
       rig_.Call(request);
     });
     measure("find its changes for a mirror", [&] { ListChanges(snapshot); });
-    measure("remove that snapshot", [&] {
-      proto::SnapshotRequest request;
-      request.mutable_remove()->set_id(snapshot);
-      rig_.Call(request);
-      rig_.RunUntil([this] { return SnapshotsOf(rig_.parts().meta, 0).empty(); });
-    });
+    measure("remove that snapshot", [&] { RemoveSnapshot(snapshot); });
     measure("delete it", [&] { Unlink(directory, "2"); });
-    CAIRN_CHECK(CountersOf(rig_.parts().meta).chunks == files_.here, "chunks of the large files are left");
+    CAIRN_CHECK(CountersOf(rig_.parts().meta).chunks == before, "chunks of the large files are left");
   }
 
   void Trash() {
@@ -185,12 +296,15 @@ class MasterWorks {
     rig_.Call(request);
   }
 
-  uint64_t Lease(InodeId file, bool truncate) {
+  static proto::Request LeaseRequest(InodeId file, bool truncate) {
     proto::Request request;
     request.mutable_lease()->set_inode(file.value());
     request.mutable_lease()->set_mode(proto::LEASE_WRITE);
     request.mutable_lease()->set_truncate_to_zero(truncate);
-    return rig_.Call(request).leases(0).number();
+    return request;
+  }
+  uint64_t Lease(InodeId file, bool truncate) {
+    return rig_.Call(LeaseRequest(file, truncate)).leases(0).number();
   }
 
   // Opens every chunk, and seals all of them in one message.
@@ -248,18 +362,19 @@ class MasterWorks {
   const Size files_;
   const Size names_;   // of one directory
   const Size chunks_;  // of one file
+  InodeId first_;
   double other_cpu_s_ = 0;
   bool within_limit_ = true;
 };
 
-int RunMasterWorks(uint64_t files) {
+int RunMasterWorks(uint64_t files, const std::set<std::string_view>& rows, bool timed) {
   SetLogLevel("warning");
   std::string directory = std::filesystem::temp_directory_path() / "cairn-full-size-XXXXXX";
   const bool made = mkdtemp(directory.data()) != nullptr;
   CAIRN_CHECK(made, "cannot create " + directory);
   int code = 1;
   if (const auto store = OpenRocksdbStore({.directory = directory}); store.ok()) {
-    code = MasterWorks(store->get(), files).Run() ? 0 : 3;
+    code = MasterWorks(store->get(), files).Run(rows, timed) ? 0 : 3;
   } else {
     std::cerr << store.status().ToString() << "\n";
   }
@@ -271,10 +386,21 @@ int RunMasterWorks(uint64_t files) {
 }  // namespace cairn::master::full_size
 
 int main(int argc, char** argv) {
-  const std::string_view size = argc == 3 && std::string_view(argv[1]) == "--size" ? argv[2] : "";
+  using cairn::master::full_size::MasterWorks;
+  const std::string_view size = argc >= 3 && std::string_view(argv[1]) == "--size" ? argv[2] : "";
+  std::set<std::string_view> rows(argv + std::min(argc, 3), argv + argc);
+  const bool timed = rows.erase("--timed") != 0;
+  std::string names;
+  size_t known = 0;
+  for (const auto& [name, run] : MasterWorks::AllRows()) {
+    names += fmt::format(" {}", name);
+    known += rows.count(name);
+  }
   uint64_t files = 0;
-  if (std::from_chars(size.begin(), size.end(), files).ptr == size.end() && files >= 100)
-    return cairn::master::full_size::RunMasterWorks(files);
-  std::cerr << "usage: full_size_master --size FILES (at least 100)\n";
+  if (std::from_chars(size.begin(), size.end(), files).ptr == size.end() && files >= 100 &&
+      known == rows.size())
+    return cairn::master::full_size::RunMasterWorks(files, rows, timed);
+  std::cerr << "usage: full_size_master --size FILES (at least 100) [--timed] [ROWS...]\nrows:" << names
+            << "\n";
   return 2;
 }

@@ -39,6 +39,17 @@ double ThreadCpuSeconds() {
   return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9;
 }
 
+int64_t RigClock::InRound() const {
+  return began_s_ == 0 || slowdown == 0
+             ? 0
+             : static_cast<int64_t>((ThreadCpuSeconds() - began_s_) * slowdown * 1e9);
+}
+
+double RigClock::EndRound(uint64_t keys) {
+  Advance(slowdown == 0 ? static_cast<int64_t>(keys + 1) * kNanosPerKey : InRound() + 1);
+  return ThreadCpuSeconds() - std::exchange(began_s_, 0);
+}
+
 class MasterRig::Server final : public ServerChannel, public std::enable_shared_from_this<Server> {
  public:
   Server(Components& master, uint32_t id) : master_(master), id_(id) {}
@@ -46,6 +57,7 @@ class MasterRig::Server final : public ServerChannel, public std::enable_shared_
   void Send(proto::MasterToChunkserver message) override { received_.push_back(std::move(message)); }
   void Close(const Status&) override {}
   uint32_t id() const { return id_; }
+  uint64_t copies() const { return copies_; }
 
   void Say(proto::ChunkserverMessage message) {
     master_.inbox.Push(ServerMessageEvent{shared_from_this(),
@@ -77,6 +89,10 @@ class MasterRig::Server final : public ServerChannel, public std::enable_shared_
 
   void Answer(const MetaReader& meta) {
     for (const proto::MasterToChunkserver& message : std::exchange(received_, {})) {
+      if (!message.command().chunks().empty() && message.command().chunks(0).has_sync()) {
+        copies_ += message.command().chunks_size();
+        continue;
+      }
       proto::ChunkserverMessage answer;
       if (message.has_register_reply()) answer.mutable_report()->set_by_digests(true);
       if (message.has_command()) answer.mutable_result()->set_number(message.command().number());
@@ -108,6 +124,7 @@ class MasterRig::Server final : public ServerChannel, public std::enable_shared_
 
   Components& master_;
   const uint32_t id_;
+  uint64_t copies_ = 0;
   std::vector<proto::MasterToChunkserver> received_;
 };
 
@@ -165,8 +182,15 @@ void MasterRig::FailOver() {
 
 void MasterRig::StopServer(uint32_t server) {
   const auto it = std::ranges::find(servers_, server, &Server::id);
+  if (it == servers_.end()) return;
   parts().inbox.Push(ServerClosedEvent{*it});
   servers_.erase(it);
+}
+
+uint64_t MasterRig::copies() const {
+  uint64_t count = 0;
+  for (const auto& server : servers_) count += server->copies();
+  return count;
 }
 
 void MasterRig::Round() {
@@ -180,13 +204,13 @@ void MasterRig::Round() {
     renewal.mutable_renew()->set_number(1);
     client_->Say(std::move(renewal));
   }
-  const double before_s = ThreadCpuSeconds();
+  clock_.BeginRound();
   Require(leader_->RunOnce(0));
-  const double took_s = ThreadCpuSeconds() - before_s;
   const uint64_t keys = parts().budget.used();
+  const double took_s = clock_.EndRound(keys);
   cost_ = {cost_.cpu_s + took_s, std::max(cost_.longest_round_ms, took_s * 1000), cost_.keys + keys,
-           std::max(cost_.most_round_keys, keys)};
-  clock_.Advance(static_cast<int64_t>(keys + 1) * kNanosPerKey);
+           std::max(cost_.most_round_keys, keys),
+           std::max(cost_.longest_wait_ns, now_ns() - parts().silence.taken_ns())};
   log_.PublishDurable(log_.committed_index());
   const auto meta = store_->Latest();
   for (const auto& server : servers_) server->Answer(*meta);
@@ -209,13 +233,17 @@ void MasterRig::Settle() {
   }
 }
 
-proto::Reply MasterRig::Call(proto::Request request) {
+void MasterRig::Send(proto::Request request) {
   request.set_acked_through(requests_);
   request.set_number(++requests_);
   request.mutable_credentials()->set_groups_known(true);
   proto::ClientMessage message;
   *message.mutable_request() = std::move(request);
   client_->Say(std::move(message));
+}
+
+proto::Reply MasterRig::Call(proto::Request request) {
+  Send(std::move(request));
   RunUntil([this] { return client_->reply.number() == requests_; });
   CAIRN_CHECK(client_->reply.status().code() == 0, client_->reply.status().message());
   return std::exchange(client_->reply, {});
@@ -242,7 +270,7 @@ InodeId MasterRig::Find(InodeId directory, const std::string& name) {
   return InodeId(LoadDentry(parts().meta, directory, name).value_or(proto::DentryRecord()).inode());
 }
 
-void MasterRig::AddChunk(Context& c, InodeId inode, uint64_t index) {
+void MasterRig::AddChunk(Context& c, InodeId inode, uint64_t index, uint64_t spacing) {
   const ChunkId chunk = parts().ids.NextChunk();
   proto::ChunkRecord record;
   record.set_inode(inode.value());
@@ -253,15 +281,16 @@ void MasterRig::AddChunk(Context& c, InodeId inode, uint64_t index) {
   record.set_epoch(parts().ids.NextEpoch().value());
   record.set_length(kReplicaBytes);
   *record.mutable_sealed() = ToProto(Stamp{Epoch(record.epoch()), 1});
-  for (const uint64_t offset : {0U, 7U, 13U})
-    record.add_members(static_cast<uint32_t>((chunk.value() + offset) % kServers + 1));
+  for (const uint64_t member : {0U, 1U, 2U})
+    record.add_members(static_cast<uint32_t>((chunk.value() + member * spacing) % kServers + 1));
   *record.mutable_carriers() = record.members();
   UpdateChunk(c, chunk, nullptr, record);
   c.txn().Put(Family::kInodeChunks, keys::InodeChunk(inode, index), keys::Chunk(chunk));
   c.ChangeCounters(0, +1, 0, 0);
 }
 
-InodeId MasterRig::AddFiles(const std::string& directory, uint64_t count, uint64_t chunks_each) {
+InodeId MasterRig::AddFiles(const std::string& directory, uint64_t count, uint64_t chunks_each,
+                            uint64_t spacing) {
   proto::Request mkdir;
   mkdir.mutable_mkdir()->set_parent(kRootInode.value());
   mkdir.mutable_mkdir()->set_name(directory);
@@ -285,7 +314,7 @@ InodeId MasterRig::AddFiles(const std::string& directory, uint64_t count, uint64
         SaveInode(txn, inode, file);
         SaveDirectory(c, entries);
       }
-      AddChunk(c, InodeId(command.new_inode()), index);
+      AddChunk(c, InodeId(command.new_inode()), index, spacing);
     });
     if (number % 256 == 0) Require(parts().pipeline.Commit());
   }

@@ -24,9 +24,30 @@ struct Cost {
   double longest_round_ms = 0;
   uint64_t keys = 0;
   uint64_t most_round_keys = 0;
+  int64_t longest_wait_ns = 0;  // of a message in the inbox
 };
 
 double ThreadCpuSeconds();
+
+// Skips the master's waits. Within a round it follows the CPU time, multiplied by `slowdown`. At 0 it moves
+// only afterwards, by the keys that were touched, so that runs repeat exactly.
+class RigClock final : public Clock {
+ public:
+  int64_t NowNanos() const override { return base_.NowNanos() + InRound(); }
+  int64_t WallNanos() const override { return base_.WallNanos() + InRound(); }
+  void Advance(int64_t nanos) { base_.Advance(nanos); }
+  void BeginRound() { began_s_ = ThreadCpuSeconds(); }
+  // Returns the round's CPU seconds.
+  double EndRound(uint64_t keys);
+
+  double slowdown = 0;
+
+ private:
+  int64_t InRound() const;
+
+  ManualClock base_;
+  double began_s_ = 0;  // 0: between rounds
+};
 
 class MasterRig {
  public:
@@ -36,7 +57,8 @@ class MasterRig {
   ~MasterRig();
 
   // Writes a new directory straight into the metadata. Its files are named by their number, from 0.
-  InodeId AddFiles(const std::string& directory, uint64_t count, uint64_t chunks_each);
+  // The numbers of a chunk's three servers are `spacing` apart.
+  InodeId AddFiles(const std::string& directory, uint64_t count, uint64_t chunks_each, uint64_t spacing = 7);
   InodeId Find(InodeId directory, const std::string& name);
 
   // A new term; the servers and the client come back.
@@ -46,6 +68,7 @@ class MasterRig {
   // Until nothing is scanned, deleted or erased any more.
   void Settle();
 
+  void Send(proto::Request request);
   // Both abort the program if the master refuses.
   proto::Reply Call(proto::Request request);
   proto::SnapshotReply Call(proto::SnapshotRequest request);
@@ -53,6 +76,9 @@ class MasterRig {
 
   Cost TakeCost() { return std::exchange(cost_, {}); }
   int64_t now_ns() const { return clock_.NowNanos(); }
+  RigClock& clock() { return clock_; }
+  // That the servers were told to make. They never answer those.
+  uint64_t copies() const;
   Components& parts() { return leader_->parts(); }
   MetaStore& store() { return *store_; }
 
@@ -61,11 +87,11 @@ class MasterRig {
   class Client;
 
   void Round();
-  void AddChunk(Context& c, InodeId inode, uint64_t index);
+  void AddChunk(Context& c, InodeId inode, uint64_t index, uint64_t spacing);
 
   MetaStore* const store_;
   CoreOptions options_;
-  ManualClock clock_;
+  RigClock clock_;
   LocalLog log_;
   std::unique_ptr<Leader> leader_;
   std::vector<std::shared_ptr<Server>> servers_;

@@ -331,11 +331,14 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     if (!Uuid::Parse(reply.cluster_id(), &cluster) || !cluster || !server) {
       return Status(StatusCode::kMalformed, "the master's registration names no cluster or no server id");
     }
-    if (own.cluster && (own.cluster != cluster || own.server != server)) {
+    if (own.cluster && (own.cluster != cluster || (own.server && own.server != server))) {
       return Status(StatusCode::kWrongCluster,
                     "our data belongs to " + ToString(own.server) + " of cluster " + own.cluster.ToString() +
                         ", but the master says " + ToString(server) + " of cluster " + cluster.ToString());
     }
+    const auto awaits_adoption = [](const DiskStatus& disk) { return static_cast<bool>(disk.former_server); };
+    if (!reply.disks_adopted() && std::ranges::any_of(disks_->States(), awaits_adoption))
+      return Status(StatusCode::kVersionMismatch, "the master is too old for --adopt: upgrade it first");
     CAIRN_RETURN_IF_ERROR(TakeDirectory(cluster, reply.directory()));
     CAIRN_RETURN_IF_ERROR(disks_->SetIdentity(cluster, own.server_uuid, server));
     missing_disks_taken_ = reply.missing_disks_size() > 0;
@@ -347,6 +350,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     }
     TakeDrains(reply.draining_disks());
     if (reply.epoch_floor() != 0) CAIRN_RETURN_IF_ERROR(disks_->SetEpochFloor(Epoch{reply.epoch_floor()}));
+    disks_->move_targets().SetTrashMargin(std::nullopt);
     disks_->MasterAnswered();
     identity_->Join(cluster, server);
     callbacks_.joined(cluster, server);
@@ -376,6 +380,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
   }
 
   void TakeHeartbeatReply(const proto::HeartbeatReply& reply) {
+    disks_->move_targets().SetTrashMargin(reply.trash_margin_bytes());
     TakeDrains(reply.draining_disks());
     if (options_.balancer != nullptr) options_.balancer->SetOrder(reply.balance());
     if (callbacks_.settings) callbacks_.settings(reply.settings());

@@ -2,6 +2,8 @@
 // rebalancing runs, from fuller disks to emptier ones with the same tags. Versions that share blocks move
 // together, in the order of their ids, so that each finds its neighbour on the new disk.
 //
+// Each step plans one batch for each disk from the usage of that moment, and runs them side by side.
+//
 // Thread-safety: Step from one thread at a time, the rest from any.
 #pragma once
 
@@ -38,21 +40,30 @@ class DiskBalancer {
   struct Source {
     uint64_t capacity_bytes = 0;  // the largest seen: the space of a moved replica comes back late
     ChunkId cursor;
-    int passes = 0;
+    int passes = 0;  // a move sets it back to 1
     int64_t next_pass_ns = 0;
     bool worth_another_pass = false;
   };
-  struct Pair {
-    uint32_t from;
-    uint32_t to;
-    uint64_t most_bytes;  // more would only turn the difference round
+  struct Batch {
+    uint32_t from = 0;
+    uint32_t to = 0;
+    ChunkId began_after;
+    std::vector<ChunkId> chunks;
+    std::vector<uint64_t> bytes;  // of each, without the blocks that it shares with earlier ones
+    std::vector<Status> results;
   };
 
   bool MoveMisplaced(const std::string& storage_class);
   bool Balance(const proto::DiskBalanceOrder& order);
-  std::optional<Pair> NextPair(const proto::DiskBalanceOrder& order);
-  // Returns the bytes that left the disk.
-  uint64_t MoveFamily(ChunkId chunk, const Pair& pair);
+  std::vector<DiskFill> CurrentFills(const proto::DiskBalanceOrder& order);
+  // One for each disk that still has to give. It may be empty.
+  std::vector<Batch> PlanBatches(const proto::DiskBalanceOrder& order);
+  // Adds replicas until they have `wanted_bytes`, but never more than `most_bytes`. Returns their bytes.
+  uint64_t Fill(Batch* batch, uint64_t wanted_bytes, uint64_t most_bytes);
+  void EndPass(Source* source);
+  void Account(const Batch& batch);
+  // They end a step in time for new orders and the other kinds of moves.
+  MoveOptions StepOptions(bool yields);
 
   DiskSet& disks_;
   const Clock& clock_;

@@ -35,11 +35,14 @@ Status DiskSet::AddDisk(Disk disk) {
   if (added.failed()) return added.failure();
   if (count() == kMaxDisks)
     return {StatusCode::kResourceExhausted, "too many disks have come and gone: restart the server"};
+  if (added.identity().cluster && added.identity().cluster != own.cluster)
+    return {StatusCode::kWrongCluster, "it belongs to another cluster"};
   if (added.identity().cluster && added.identity().server_uuid != own.server_uuid)
-    return {StatusCode::kWrongCluster, "it belongs to another server: empty it first"};
+    return {StatusCode::kWrongCluster,
+            "it belongs to another server: to take it over, restart with --adopt " +
+                ToString(added.identity().server)};
   if (const StoreUsage usage = added.Usage(); usage.chunks + usage.quarantined_chunks != 0)
-    return {StatusCode::kFailedPrecondition,
-            "it holds replicas: restart the server to use them, or empty it"};
+    return {StatusCode::kFailedPrecondition, "it holds replicas: restart the server to use them"};
   CAIRN_RETURN_IF_ERROR(TrackLocations());
   // It will answer for chunks that the server lacks, so it must doubt as much as the others.
   Epoch floor = added.epoch_floor();

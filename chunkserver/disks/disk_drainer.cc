@@ -17,53 +17,56 @@ constexpr int64_t kPauseNanos = kNanosPerSecond / 2;
 }  // namespace
 
 void DiskDrainer::Start() {
-  thread_ = std::thread([this] {
-    pthread_setname_np(pthread_self(), "disk-drain");
-    while (limiter_.Sleep(kPauseNanos)) DrainOnce();
-  });
+  for (size_t disk = 0; disk < disks_->count(); ++disk) {
+    threads_.emplace_back([this, disk] {
+      pthread_setname_np(pthread_self(), "disk-drain");
+      while (limiter_.Sleep(kPauseNanos)) Drain(disk);
+    });
+  }
 }
 
 void DiskDrainer::Stop() {
   limiter_.Stop();
-  if (thread_.joinable()) thread_.join();
+  threads_.clear();
 }
 
 uint64_t DiskDrainer::DrainOnce() {
   uint64_t moved = 0;
-  disks_->EraseSuperseded(kSupersededAtATime);
-  for (size_t disk = 0; disk < disks_->count(); ++disk) {
-    if (!disks_->draining(disk)) continue;
-    std::map<std::string, uint64_t> left;  // why, how many
-    ChunkId after;
-    bool full = false;
-    while (!limiter_.stopped() && !full && disks_->draining(disk)) {
-      const std::vector<ChunkId> page = disks_->ChunksOn(disk, kChunksAtATime, after);
-      if (page.empty()) break;
-      after = page.back();
-      for (ChunkId chunk : page) {
-        if (limiter_.stopped() || !disks_->draining(disk)) return moved;
-        const int64_t began_ns = clock_->NowNanos();
-        const Status status = disks_->Relocate(chunk, disk, &limiter_);
-        // Reads and writes alternate, so half of the time is about a quarter of either disk's.
-        RestBesideClients(clients_, clock_->NowNanos() - began_ns, limiter_);
-        if (status.ok()) {
-          ++moved;
-          continue;
-        }
-        if (status.code() == StatusCode::kUnknownChunk) continue;  // erased meanwhile
+  for (size_t disk = 0; disk < disks_->count(); ++disk) moved += Drain(disk);
+  return moved;
+}
+
+uint64_t DiskDrainer::Drain(size_t disk) {
+  if (disk == 0) disks_->EraseSuperseded(kSupersededAtATime);  // of all disks
+  const auto wanted = [&] { return !limiter_.stopped() && disks_->draining(disk); };
+  const auto rest = [&](int64_t worked_ns) {
+    // Reads and writes alternate, so half of the time is about a quarter of either disk's.
+    RestBesideClients(clients_, worked_ns, limiter_);
+    return wanted();
+  };
+  uint64_t moved = 0;
+  std::map<std::string, uint64_t> left;  // why, how many
+  std::string note;
+  for (ChunkId after; note.empty() && wanted();) {
+    const std::vector<ChunkId> page = disks_->ChunksOn(disk, kChunksAtATime, after);
+    if (page.empty()) break;
+    after = page.back();
+    for (const Status& status : disks_->Relocate(page, disk, {.limiter = &limiter_, .go_on = rest})) {
+      if (status.ok()) {
+        ++moved;
+      } else if (status.code() == StatusCode::kNoSpace) {
+        note = "waiting for room: " + status.message();  // it stands for all that come after it
+      } else if (status.code() != StatusCode::kUnknownChunk && status.code() != StatusCode::kCancelled) {
         ++left[status.message()];
-        full = status.code() == StatusCode::kNoSpace;
-        if (full) break;
       }
     }
-    std::string note;
-    for (const auto& [why, count] : left) {
-      // The first one that found no room stands for all that come after it.
-      note += (note.empty() ? "" : "; ") + (full && left.size() == 1 ? std::string() : std::to_string(count) + ": ") + why;
-      if (note.size() > 400) break;
-    }
-    disks_->NoteDrain(disk, note);
+    if (moved > 0 && left.empty()) disks_->NoteDrain(disk, note);  // the last round's is out of date
   }
+  for (const auto& [why, count] : left) {
+    note += (note.empty() ? "" : "; ") + std::to_string(count) + ": " + why;
+    if (note.size() > 400) break;
+  }
+  disks_->NoteDrain(disk, note);
   if (moved > 0) CAIRN_LOG(Info, "{} chunks moved to other disks", moved);
   return moved;
 }

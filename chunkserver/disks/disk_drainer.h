@@ -1,4 +1,4 @@
-// Empties disks that an administrator drains: their replicas move to other disks of the server, one after the other, at a set rate or
+// Empties disks that an administrator drains: their replicas move to other disks of the server, in batches and from all at once, at a set rate or
 // yielding to clients.
 //
 // What cannot move now is tried again in the next round, and the disk's note says why (it travels with the heartbeats).
@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "chunkserver/disks/client_rest.h"
 #include "chunkserver/disks/disk_set.h"
@@ -20,7 +21,7 @@ class DiskDrainer {
  public:
   // 0: no limit.
   DiskDrainer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock, ClientsActive clients = nullptr)
-      : disks_(disks), clock_(clock), clients_(std::move(clients)), limiter_(bytes_per_second, clock) {}
+      : disks_(disks), clients_(std::move(clients)), limiter_(bytes_per_second, clock) {}
   ~DiskDrainer() { Stop(); }
 
   void Start();
@@ -30,11 +31,12 @@ class DiskDrainer {
   uint64_t DrainOnce();
 
  private:
+  uint64_t Drain(size_t disk);
+
   DiskSet* const disks_;
-  const Clock* const clock_;
   const ClientsActive clients_;
   RateLimiter limiter_;
-  std::thread thread_;
+  std::vector<std::jthread> threads_;  // one for each disk: a round over one can take a day
 };
 
 }  // namespace cairn::chunkserver

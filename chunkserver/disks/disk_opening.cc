@@ -27,17 +27,22 @@ Result<std::unique_ptr<DiskSet>> DiskSet::Make(std::vector<Disk> disks, LoadProg
 
 Status DiskSet::CheckIdentities() const {
   const auto all = named_stores();
-  const auto joined = [](const auto& disk) { return disk.second->identity().cluster || disk.second->identity().server; };
-  const auto first = std::ranges::find_if(all, joined);
-  for (auto disk = first; disk != all.end(); ++disk) {
-    const DiskIdentity& own = disk->second->identity();
-    const DiskIdentity& other = first->second->identity();
-    if (joined(*disk) && (own.cluster != other.cluster || own.server != other.server || own.server_uuid != other.server_uuid)) {
-      return Status(StatusCode::kWrongCluster, disk->first + " belongs to " + ToString(own.server) +
-                                                   " of cluster " + own.cluster.ToString() + ", but " +
-                                                   first->first + " to " + ToString(other.server) +
-                                                   " of cluster " + other.cluster.ToString() +
-                                                   ": the directories of one chunkserver belong together");
+  const DiskIdentity own = identity();
+  for (size_t disk = 0; disk < count(); ++disk) {
+    const StorePtr store = StoreAt(disk);
+    if (store == nullptr || !store->identity().cluster) continue;
+    const DiskIdentity& its = store->identity();
+    if (its.cluster != own.cluster) {
+      return Status(StatusCode::kWrongCluster, path(disk) + " belongs to cluster " + its.cluster.ToString() + ", but other disks to cluster " +
+                                                   own.cluster.ToString() + ": the directories of one chunkserver belong together");
+    }
+    if (former_server(disk) && store->failed()) {
+      return Status(StatusCode::kFailedPrecondition,
+                    path(disk) + " cannot be adopted while it takes no writes: repair its file system, or copy it to a working disk");
+    }
+    if (!former_server(disk) && (its.server != own.server || its.server_uuid != own.server_uuid)) {
+      return Status(StatusCode::kWrongCluster, path(disk) + " belongs to " + ToString(its.server) + ", but other disks to " + ToString(own.server) +
+                                                   ": to keep their replicas, name the server that disks were moved from with --adopt");
     }
   }
   for (size_t i = 0; i < all.size(); ++i) {
@@ -116,6 +121,8 @@ Status DiskSet::DistrustAbsence() {
     if (store != nullptr && store->read_only()) return Distrust(path(disk) + " is read-only");
     if (store == nullptr || store->failed()) return Distrust(path(disk) + " cannot be read");
     if (!store->identity().cluster) return Distrust(path(disk) + " is new");
+    // What it confirmed under its former server's name it must not confirm again under this one's.
+    if (former_server(disk)) return Distrust(path(disk) + " comes from " + ToString(former_server(disk)));
     if (store->amnesic()) return Distrust(path(disk) + " may have forgotten changes");
   }
   return Status::Ok();

@@ -79,7 +79,7 @@ void DiskSet::TakeClass(ChunkId chunk, const std::string& storage_class) {
   std::lock_guard lock(shard.mu);
   const int disk = shard.disk_of.Find(chunk);
   const bool present = disk >= 0 && FailureOf(static_cast<uint32_t>(disk)).ok();
-  if (!present || shard.moving.contains(chunk)) classes_.Expect(chunk, storage_class);
+  if (!present || shard.moving.contains(chunk) || !classes_.Expected(chunk).empty()) classes_.Expect(chunk, storage_class);
   if (present) JudgePlace(chunk, static_cast<uint32_t>(disk), storage_class);
 }
 
@@ -124,18 +124,21 @@ Status DiskSet::Mutate(const wire::MutateRequest& request, std::span<const std::
 
 Status DiskSet::MutateInPlace(const wire::MutateRequest& request, std::span<const std::byte> data, ReplicaInfo* info) {
   const ChunkId chunk = request.mutation.chunk;
-  const auto held = Hold(chunk);
+  const auto held = HoldToWrite(chunk);
   // Without a begin an absent replica refuses: no disk needs to be chosen for that.
   Result<StorePtr> store = request.mutation.begin ? FindOrPlace(chunk) : FindResponsive(chunk);
   if (!store.ok()) {
     info->chunk = chunk;
     return store.status();
   }
-  return (*store)->Mutate(request, data, info);
+  const Status status = (*store)->Mutate(request, data, info);
+  const replication::Mutation& change = request.mutation;
+  NoteChange(chunk, change.offset, change.kind == replication::MutationKind::kTruncate ? ChangedBlocks::kToTheEnd : change.offset + change.length);
+  return status;
 }
 
 Status DiskSet::Begin(ChunkId chunk, Epoch epoch, Stamp base, ReplicaInfo* info) {
-  const auto held = Hold(chunk);
+  const auto held = HoldToWrite(chunk);
   CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindOrPlace(chunk));
   return store->Begin(chunk, epoch, base, info);
 }
@@ -197,6 +200,7 @@ Status DiskSet::Erase(ChunkId chunk, Epoch epoch, bool quarantine) {
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
   CAIRN_RETURN_IF_ERROR(store->Erase(chunk, epoch, quarantine));
+  NoteChange(chunk);
   const auto gone = [&] {
     ReplicaInfo info;
     return store->Query(chunk, &info).code() == StatusCode::kUnknownChunk && !store->InQuarantine(chunk);
@@ -370,14 +374,18 @@ Status DiskSet::SyncFinish(ChunkId chunk, Stamp base, ReplicaInfo* info) {
   NoteIncoming(chunk, -1);
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
-  return store->SyncFinish(chunk, base, info);
+  const Status status = store->SyncFinish(chunk, base, info);
+  NoteChange(chunk);
+  return status;
 }
 
 Status DiskSet::SyncInstall(ChunkId chunk, Stamp base) {
   NoteIncoming(chunk, -1);
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
-  return store->SyncInstall(chunk, base);
+  const Status status = store->SyncInstall(chunk, base);
+  NoteChange(chunk);
+  return status;
 }
 
 void DiskSet::SyncAbandon(ChunkId chunk) {
@@ -403,7 +411,9 @@ Status DiskSet::MarkOutvoted(ChunkId chunk) {
 Status DiskSet::TakeAsItIs(ChunkId chunk) {
   const auto held = Hold(chunk);
   CAIRN_ASSIGN_OR_RETURN(const StorePtr store, FindResponsive(chunk));
-  return store->TakeAsItIs(chunk);
+  const Status status = store->TakeAsItIs(chunk);
+  NoteChange(chunk);
+  return status;
 }
 
 std::shared_lock<std::shared_mutex> DiskSet::Hold(ChunkId chunk) const {

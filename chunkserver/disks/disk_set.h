@@ -11,12 +11,12 @@
 //
 // Thread-safety: all methods may be called from any thread.
 //
-// A disk that is drained takes nothing new, and its chunks move to other disks of the server one by one (Relocate, driven by
-// disk_drainer.h): copied while the old copy goes on serving, switched over when nothing changed meanwhile, and only then erased.
+// A disk that is drained takes new chunks only when the others are full, and its own move to them (replica_move.h, driven by disk_drainer.h).
 #pragma once
 
 #include <array>
 #include <atomic>
+#include <condition_variable>
 #include <deque>
 #include <functional>
 #include <map>
@@ -31,10 +31,12 @@
 #include <unordered_set>
 #include <vector>
 
+#include "chunkserver/disks/changed_blocks.h"
 #include "chunkserver/disks/chunk_locations.h"
 #include "chunkserver/disks/copy_pace.h"
 #include "chunkserver/disks/disk_table.h"
 #include "chunkserver/disks/loading.h"
+#include "chunkserver/disks/move_targets.h"
 #include "chunkserver/disks/wanted_classes.h"
 #include "chunkserver/store/chunk_store.h"
 #include "common/rate_limiter.h"
@@ -44,6 +46,14 @@ namespace cairn::chunkserver {
 
 // A copy of it would probably be out of date before it is done.
 inline bool IsBeingWritten(const replication::ReplicaInfo& info) { return info.sealed < info.accepted.epoch && info.durable != info.accepted; }
+
+struct MoveOptions {
+  RateLimiter* limiter = nullptr;
+  DiskFilter allowed = nullptr;  // empty: disks with the same tags. Must not wait for a disk.
+  // Called after each batch, and may sleep. False: the replicas that are left get kCancelled.
+  std::function<bool(int64_t worked_ns)> go_on = nullptr;
+  MovePurpose purpose = MovePurpose::kBackground;
+};
 
 class DiskSet : public DiskTable {
  public:
@@ -84,14 +94,16 @@ class DiskSet : public DiskTable {
   Result<uint32_t> Route(ChunkId chunk, Absent absent);
   // Replicas that are stored on this disk, at most `limit`.
   std::vector<ChunkId> ChunksOn(size_t disk, size_t limit, ChunkId after) const;
-  // Moves one replica from a disk to another one of the server with the same tags, state and all. kBusy: it changed meanwhile or is
-  // being deleted, try again later; kNoSpace: no other disk has room; kCorrupt, kFailedPrecondition: it has to be repaired first.
-  // `allowed` replaces the rule of the same tags.
-  using DiskFilter = std::function<bool(uint32_t disk)>;
-  Status Relocate(ChunkId chunk, size_t from, RateLimiter* limiter, DiskFilter allowed = nullptr);
-  // Moves a misplaced replica to a disk of its class that is not nearly full. Errors as Relocate.
-  Status MoveToClass(ChunkId chunk, const std::string& storage_class, RateLimiter* limiter);
-  // Erases copies that lost to a newer one on another disk, once that is safe; looks at `limit` of them at most. By the thread that relocates.
+  // Moves replicas from a disk to others of the server, state and all, and gives a result for each. kBusy: it is being deleted or
+  // repaired, try again later; kNoSpace: no other disk has room; kCorrupt, kFailedPrecondition: it has to be repaired first.
+  std::vector<Status> Relocate(std::span<const ChunkId> chunks, size_t from, const MoveOptions& options);
+  Status Relocate(ChunkId chunk, size_t from, const MoveOptions& options) { return Relocate(std::span(&chunk, 1), from, options).front(); }
+  // The same for misplaced replicas, to disks of their class that are not nearly full.
+  std::vector<Status> MoveToClass(std::span<const ChunkId> chunks, size_t from, const std::string& storage_class, MoveOptions options);
+  MoveTargets& move_targets() { return move_targets_; }
+  // Whether replicas can leave the disk now. Waits a little for a listing to end.
+  Status AwaitMovable(size_t from, const MoveOptions& options) const;
+  // Erases copies that lost to a newer one on another disk, once that is safe; looks at `limit` of them at most. By one thread at a time.
   void EraseSuperseded(size_t limit);
 
   Status Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
@@ -148,13 +160,20 @@ class DiskSet : public DiskTable {
   std::vector<Status> FlushAndWait(std::span<const ChunkId> chunks);
 
  private:
+  friend class ReplicaMove;
+
   static constexpr size_t kShards = 64;
+  struct MoveWatch {
+    ChangedBlocks changed;  // since the move last looked
+    bool holds_writer = false;
+  };
   struct Shard {
     mutable std::mutex mu;
     ChunkLocations disk_of;  // guarded by mu
     // Being copied to another disk, guarded by mu: until that has ended they get no third one, also when theirs fails. The copy would
     // mix with a newer replica, or take its place.
-    std::unordered_set<ChunkId> moving;
+    std::unordered_map<ChunkId, MoveWatch> moving;
+    std::condition_variable move_advanced;  // one has ended, or let its writer go
     // Shared by whoever works on a chunk of the shard, alone by the switch of one to another disk: a change must not be applied to the
     // copy that is given up. Taken before mu.
     mutable std::shared_mutex switching;
@@ -183,19 +202,32 @@ class DiskSet : public DiskTable {
   Status MutateInPlace(const wire::MutateRequest& request, std::span<const std::byte> data, replication::ReplicaInfo* info);
   // Moves a chunk whose disk is full to one with room, of any class.
   bool Overflow(ChunkId chunk);
-  bool HasRoom(uint32_t disk, uint64_t bytes) const;  // and is not nearly full afterwards
-  // The disk with most room that may take what is on `from`.
-  Result<uint32_t> DiskBeside(size_t from, uint64_t bytes, const DiskFilter& allowed) const;
+  // As Hold, but first waits a little for a move that is about to switch.
+  std::shared_lock<std::shared_mutex> HoldToWrite(ChunkId chunk) const;
+  // Whoever changes a chunk's bytes tells its move afterwards, in the same Hold.
+  void NoteChange(ChunkId chunk, uint64_t begin = 0, uint64_t end = ChangedBlocks::kToTheEnd) const;
   // Among the disks that are `eligible`, take new data, and have room.
   struct Relative {
     uint32_t disk;
     replication::ReplicaInfo info;
   };
   std::optional<Relative> NearestRelative(ChunkId chunk, ChunkId family, const std::function<bool(const Relative&)>& eligible) const;
-  class Moving;
+  // Enters a chunk in `moving`, unless it is there already.
+  class Moving {
+   public:
+    Moving(Shard* shard, ChunkId chunk);
+    ~Moving();
+    bool alone() const { return alone_; }
+    Moving(const Moving&) = delete;
+    Moving& operator=(const Moving&) = delete;
+
+   private:
+    Shard* const shard_;
+    const ChunkId chunk_;
+    bool alone_ = false;
+  };
   // A copy in the state `old` that is not the one that is served; while the chunk is `moving`. kBusy: it may still be needed.
   Status EraseOld(ChunkId chunk, size_t disk, const replication::ReplicaInfo& old);
-  Status CopyReplica(ChunkStore& from, ChunkStore& to, const replication::ReplicaInfo& info, RateLimiter* limiter) const;
   std::shared_lock<std::shared_mutex> Hold(ChunkId chunk) const;
   // The working store that has the chunk; kUnknownChunk or the failure of its disk.
   Result<StorePtr> Find(ChunkId chunk) const;
@@ -211,10 +243,12 @@ class DiskSet : public DiskTable {
   std::atomic<bool> tracks_locations_{false};  // a single disk needs no table, until a second one is added
   bool listed_first_disk_ = false;             // by TrackLocations
   WantedClasses classes_;
-  std::deque<Superseded> superseded_;  // of the thread that relocates, after construction
+  MoveTargets move_targets_{this};
+  std::deque<Superseded> superseded_;  // of EraseSuperseded, after construction
   // Shared by whoever goes through all disks, alone by the switch of a chunk to another disk: one that moves to a disk that was gone through
   // would be in no list.
   mutable std::shared_mutex listing_;
+  mutable std::mutex tries_listing_;  // so that one move does not take another for a listing
   mutable std::array<Shard, kShards> shards_;
 };
 

@@ -19,6 +19,7 @@ void DiskTable::Append(Disk disk) {
   const MutexLock lock(slot.mu);
   slot.status.storage_class = std::move(disk.storage_class);
   slot.in_use = std::move(disk.in_use);
+  slot.status.former_server = disk.former_server;
   if (disk.store) slot.open = std::make_shared<OpenDisk>(std::move(disk.store));
   if (slot.open) slot.open->flusher->SetInterval(sync_interval_ms_);
   count_.store(index + 1, std::memory_order_release);
@@ -115,11 +116,20 @@ std::vector<StorePtr> DiskTable::ReadOnlyStores() const {
 }
 
 DiskIdentity DiskTable::identity() const {
-  const std::vector<StorePtr> all = stores();
-  for (const StorePtr& store : all) {
-    if (store->identity().cluster) return store->identity();
+  DiskIdentity found;
+  for (size_t disk = 0; disk < count(); ++disk) {
+    const StorePtr store = StoreAt(disk);
+    if (!store || !store->identity().cluster) continue;
+    if (!former_server(disk)) return store->identity();
+    found.cluster = store->identity().cluster;
   }
-  return all.empty() ? DiskIdentity() : all.front()->identity();
+  return found;
+}
+
+ServerId DiskTable::former_server(size_t disk) const {
+  const Slot& slot = *slots_[disk];
+  const MutexLock lock(slot.mu);
+  return slot.status.former_server;
 }
 
 Status DiskTable::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) const {
@@ -129,6 +139,11 @@ Status DiskTable::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) c
       continue;
     CAIRN_RETURN_IF_ERROR(store->SetIdentity(cluster, server_uuid, server)
                               .WithContext("recording the identity in " + directory));
+  }
+  for (const auto& slot : slots()) {
+    const MutexLock lock(slot->mu);
+    if (slot->open && slot->open->store->identity().server_uuid == server_uuid)
+      slot->status.former_server = {};
   }
   return Status::Ok();
 }
@@ -302,7 +317,7 @@ struct DiskTable::Candidate {
   StoreUsage usage;
   std::string tags;
   std::string_view file_system;
-  std::tuple<bool, bool, size_t> rank;
+  std::tuple<bool, bool, bool, size_t> rank;
 };
 
 Result<uint32_t> DiskTable::DiskForNewChunk(const std::string& storage_class) {
@@ -318,9 +333,12 @@ Result<uint32_t> DiskTable::DiskForNewChunk(const std::string& storage_class) {
     // Guesses at the size must not cost a chunk its class: a write that finds no room moves it then.
     const bool suits = HasTag(one.tags, storage_class) && !IsNearlyFull(ExpectedUsage(disk, 0));
     const MutexLock lock(slot.mu);
-    // A draining disk is better than none. Nearly full ones come after busy ones, and are compared by their
-    // space alone.
-    one.rank = {slot.status.draining, !suits,
+    // A draining disk is better than a full one, until it is empty and may be pulled. Nearly full ones come
+    // after busy ones, and are compared by their space alone.
+    const StoreUsage& known = slot.status.usage;
+    const bool closed = !HasRoomForChunks(known.free_bytes + known.reclaimable_bytes, known.reserve_bytes) ||
+                        (slot.status.draining && known.chunks == 0);
+    one.rank = {closed, slot.status.draining, !suits,
                 IsNearlyFull(one.usage) ? SIZE_MAX : queued + slot.incoming.size()};
     if (!best || one.IsBetterThan(*best)) best = std::move(one);
   }

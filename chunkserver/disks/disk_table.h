@@ -33,6 +33,7 @@ struct Disk {
   std::unique_ptr<ChunkStore> store;  // null: it could not be opened
   Status open_error;
   std::shared_ptr<void> in_use = nullptr;  // is dropped when the disk is removed
+  ServerId former_server = {};             // as in DiskStatus
 };
 
 // What is known of a disk at one moment.
@@ -54,6 +55,7 @@ struct DiskStatus {
   uint32_t index = 0;
   uint64_t sync_lag_ms = 0;  // as in SyncLag
   bool read_only = false;    // with a failure: its replicas can still be read
+  ServerId former_server;    // whose it is until the master lets this server adopt it
 };
 
 using StorePtr = std::shared_ptr<ChunkStore>;
@@ -66,9 +68,11 @@ class DiskTable {
  public:
   static constexpr size_t kMaxDisks = 1024;  // including those that were removed
 
-  // Cluster, server and server uuid recorded on the disks; zero while not joined.
+  // Cluster, server and server uuid recorded on the disks; zero while not joined. Disks that are to be
+  // adopted tell only the cluster.
   DiskIdentity identity() const;
-  // First join: recorded durably on every disk that has no identity yet.
+  ServerId former_server(size_t disk) const;
+  // Recorded durably on every disk that has no identity yet, or is to be adopted.
   Status SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) const;
   // The master knows that these disks may have forgotten something.
   Status SetEpochFloor(Epoch floor) const;

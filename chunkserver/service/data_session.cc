@@ -317,6 +317,7 @@ void DataSession::AdmitRead(DiskRead admitted) {
   const Result<uint32_t> disk = RouteToEitherForm(read->chunk);
   if (!disk.ok()) return Finish(read->call, read->refuse(disk.status()));
   read->disk = *disk;
+  if (limits_.pace != nullptr && !for_copies_) limits_.pace->CountTraffic(*disk, read->bytes);
   if (!reads_.Add(*disk, read->bytes, [this, read] { StartRead(read); })) Finish(read->call, read->refuse(TooManyReads()));
 }
 
@@ -427,6 +428,7 @@ void DataSession::Mutate(FrameConnection& connection, const Frame& frame, wire::
     Finish(call, {wire::Encode(reply), {}}, reply.status.ok() ? bytes : received);
   };
   if (!disk.ok()) return answer({.status = disk.status()});
+  if (limits_.pace != nullptr) limits_.pace->CountTraffic(*disk, bytes);
   dispatcher_->Submit(*disk, {mutation.chunk}, bytes,
                       [this, request = std::move(request), data = std::move(data), answer = std::move(answer)](const Status& refusal) mutable {
                         wire::MutateReply reply = refusal.ok() ? handler_->Mutate(request, data.bytes) : wire::MutateReply{.status = refusal};

@@ -263,6 +263,10 @@ class ChunkStore {
   // (which begins as a view of the present bytes), Finish makes it durable and swaps it in together with its
   // stamp. One sync per chunk.
   virtual Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) = 0;
+  // A running sync leads to a later state, and keeps its shadow. The caller writes again every block that differs.
+  virtual Status SyncAdvance(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
+    return {StatusCode::kNotSupported, "this store's syncs cannot follow a writer"};
+  }
   // Optional, before the first SyncWrite.
   virtual Status SyncPrepare(ChunkId chunk, const SyncPlan& plan) { return Status::Ok(); }
   // The undamaged replicas that a chunk of the family may borrow from.

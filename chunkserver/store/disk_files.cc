@@ -77,7 +77,7 @@ Result<std::map<std::string, std::string>> ReadFields(const std::string& directo
     return Status(StatusCode::kVersionMismatch,
                   path + " has format " + (format == fields.end() ? "unknown" : format->second) +
                       ", this program reads format " + std::to_string(kStoreFormatVersion) + " or " + std::to_string(kSharingFormatVersion) +
-                      ": use the version of Cairn that wrote it, or an empty directory");
+                      ": use the version of Cairn that wrote it");
   }
   return fields;
 }
@@ -227,7 +227,7 @@ Status InspectDirectory(const std::string& directory, bool create_if_missing, bo
   if (data) {
     return {StatusCode::kCorrupt, "data directory " + directory +
                                       " holds chunks but its file IDENTITY is missing: put it back "
-                                      "from a backup, or empty the directory to start as a new disk"};
+                                      "from a backup, or start without this disk, and keep it until `cairn status` says healthy"};
   }
   if (!create_if_missing) {
     return {StatusCode::kFailedPrecondition,

@@ -139,6 +139,7 @@ class LogChunkStore final : public ChunkStore {
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info) override {
     return syncs_.SyncFinish(chunk, base, info);
   }
+  Status SyncAdvance(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) override { return syncs_.SyncAdvance(chunk, epoch, base, length); }
   Status SyncInstall(ChunkId chunk, Stamp base) override { return syncs_.SyncInstall(chunk, base); }
   void SyncAbandon(ChunkId chunk) override { syncs_.SyncAbandon(chunk); }
 

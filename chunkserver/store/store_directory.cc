@@ -96,8 +96,10 @@ Status StoreDirectory::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId serv
     return {StatusCode::kWrongCluster, "data directory " + options_.directory + " belongs to cluster " +
                                            identity_.cluster.ToString() + ", not to " + cluster.ToString()};
   }
-  if ((identity_.server && identity_.server != server) ||
-      (identity_.server_uuid && identity_.server_uuid != server_uuid)) {
+  const bool changes_hands = (identity_.server && identity_.server != server) ||
+                             (identity_.server_uuid && identity_.server_uuid != server_uuid);
+  // An adopted disk needs an epoch floor, also after a crash right behind this call.
+  if (changes_hands && !amnesic()) {
     return {StatusCode::kWrongCluster, "data directory " + options_.directory + " belongs to chunkserver " +
                                            ToString(identity_.server) + ", not to " + ToString(server)};
   }
@@ -106,7 +108,10 @@ Status StoreDirectory::SetIdentity(Uuid cluster, Uuid server_uuid, ServerId serv
   next.server_uuid = server_uuid;
   next.server = server;
   if (format_raised_) next.format_version = kSharingFormatVersion;
-  CAIRN_RETURN_IF_ERROR(WriteIdentity(options_.directory, next, env_));
+  Status written = WriteIdentity(options_.directory, next, env_);
+  if (written.code() == StatusCode::kNoSpace && spare_.Give())
+    written = WriteIdentity(options_.directory, next, env_);
+  CAIRN_RETURN_IF_ERROR(written);
   identity_ = next;
   return Status::Ok();
 }

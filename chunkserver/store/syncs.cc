@@ -104,6 +104,26 @@ Status ReplicaSyncs::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t 
   return Status::Ok();
 }
 
+Status ReplicaSyncs::SyncAdvance(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
+  const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
+  CAIRN_RETURN_IF_ERROR(lock.status());
+  CAIRN_RETURN_IF_ERROR(directory_.CheckWritable());
+  CAIRN_ASSIGN_OR_RETURN(const PresentReplica present, writer_.Load(chunk));
+  if (!shadows_.contains(chunk) || present.state.sync_base != shadows_.at(chunk).base)
+    return {StatusCode::kFailedPrecondition, "no sync of chunk " + ToString(chunk) + " is running here: start it again"};
+  const Verdict verdict = CheckSyncStart(present.state, epoch, base);
+  if (verdict.action == Action::kRefuse) return verdict.status;
+  CAIRN_ASSIGN_OR_RETURN(Record record, writer_.NewRecord(RecordType::kState, chunk, present));
+  writer_.SetNextState(present, verdict.next, &record);
+  CAIRN_RETURN_IF_ERROR(writer_.Commit(&record, {}));
+  Shadow& shadow = shadows_.at(chunk);
+  if (length != shadow.length) Clear(&shadow.extents, length / kBlockBytes, UINT64_MAX);
+  shadow.base = base;
+  shadow.length = length;
+  shadow.advanced = true;
+  return Status::Ok();
+}
+
 Status ReplicaSyncs::SyncPrepare(ChunkId chunk, const SyncPlan& plan) {
   if (writer_.checkpoint_overdue()) CAIRN_RETURN_IF_ERROR(checkpointer_.Checkpoint());
   const WriteGuard lock(writer_, WriteGuard::kUnlessHung);
@@ -126,7 +146,7 @@ Status ReplicaSyncs::SyncPrepare(ChunkId chunk, const SyncPlan& plan) {
 Result<std::optional<ReadData>> ReplicaSyncs::ReadLender(ChunkId chunk, uint64_t offset, size_t length) {
   WriteGuard lock(writer_, WriteGuard::kUnlessHung);
   CAIRN_RETURN_IF_ERROR(lock.status());
-  const ChunkId lender = shadows_.contains(chunk) ? shadows_.at(chunk).plan.lender : ChunkId{};
+  const ChunkId lender = shadows_.contains(chunk) && !shadows_.at(chunk).advanced ? shadows_.at(chunk).plan.lender : ChunkId{};
   lock.unlock();
   if (!lender) return std::optional<ReadData>();
   auto read = reader_.ReadAside({lender, Stamp{}, /*exact=*/false, offset, static_cast<uint32_t>(length)});

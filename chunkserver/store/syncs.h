@@ -39,6 +39,7 @@ class ReplicaSyncs {
 
   // As in ChunkStore.
   Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length);
+  Status SyncAdvance(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length);
   Status SyncPrepare(ChunkId chunk, const SyncPlan& plan);
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info);
   Status SyncInstall(ChunkId chunk, Stamp base);
@@ -59,6 +60,7 @@ class ReplicaSyncs {
     Stamp base;
     uint64_t length = 0;
     SyncPlan plan;
+    bool advanced = false;  // a block that equals the lender's is stored then: `holes` may hide that one
     uint32_t lender_fingerprint = 0;
     std::vector<BlockRange> holes;          // in the view that it began as
     std::map<uint64_t, Extent> extents;     // by first block, disjoint

@@ -93,9 +93,11 @@ Result<Found> FindDisk(AdminClient& admin, const std::string& text, bool prefer_
       if (match) found.push_back({server, disk});
     }
   }
-  // A disk and its successor have one path.
+  // A disk and its successor have one path. One that has changed servers may be missing from the first.
+  const auto same_uuid = [&](const Found& each) { return each.disk.disk_uuid() == found.front().disk.disk_uuid(); };
+  const bool one_name = colon != std::string::npos || std::ranges::all_of(found, same_uuid);
   const auto other_kind = [&](const Found& each) { return (each.disk.state() == "missing") != prefer_missing; };
-  if (colon != std::string::npos && !std::ranges::all_of(found, other_kind)) std::erase_if(found, other_kind);
+  if (one_name && !std::ranges::all_of(found, other_kind)) std::erase_if(found, other_kind);
   if (found.size() == 1) return found.front();
   if (found.empty())
     return Status(StatusCode::kNotFound, "there is no disk '" + text + "' (a disk's uuid, its beginning, or cs2:/srv/disk1)");

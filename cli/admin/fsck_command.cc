@@ -141,6 +141,7 @@ Status CompareReplicas(Context& context, AdminClient& admin, uint64_t inode, Pas
 
 Status CheckPolicies(Context& context, AdminClient& admin, uint64_t inode, Pass* pass) {
   proto::FsckPolicyRequest request;
+  request.set_walk(1);
   request.set_inode(inode);
   uint64_t chunks = 0;
   do {
@@ -156,9 +157,10 @@ Status CheckPolicies(Context& context, AdminClient& admin, uint64_t inode, Pass*
     pass->problems += static_cast<uint64_t>(page->problems_size());
     for (const auto& problem : page->problems()) Tell(context, problem, pass);
     request.set_after(page->next());
+    request.set_walk(page->walk());
     request.set_waited_ms(page->waited_ms());
     if (Interrupted()) return {StatusCode::kInterrupted, "interrupted"};
-  } while (request.after() != 0);
+  } while (request.after() != 0 || request.walk() != 0);
   return Status::Ok();
 }
 
@@ -190,7 +192,6 @@ Status Fsck(Context& context, const FsckOptions& options) {
       return {StatusCode::kInvalidArgument, location.path + ": is in a snapshot; `cairn fsck /` checks snapshots too"};
     request.set_inode(entry.attr.inode.value());
   }
-  request.set_max_items(1000);
   request.set_operator_(UserName(getuid()));
   if (options.repair) request.set_mode(options.yes ? proto::FSCK_REPAIR : proto::FSCK_PREVIEW);
   AdminClient admin(context, masters);

@@ -36,6 +36,7 @@ struct LossSelection {
 struct FoundLosses {
   std::vector<std::string> masters;
   std::vector<proto::LostRange> ranges;  // by path and offset
+  std::string incomplete;                // why there may be more
 };
 
 Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths) {
@@ -60,11 +61,14 @@ Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths)
       for (const proto::LostRange& range : page.ranges()) {
         if (seen.emplace(range.chunk(), range.inode()).second) found.ranges.push_back(range);
       }
+      if (!page.incomplete().empty()) found.incomplete = page.incomplete();
       request.set_after(page.next());
       checked += page.chunks_checked();
       CAIRN_RETURN_IF_ERROR(progress.Tell(fmt::format("{} chunks checked", checked)));
     } while (request.after() != 0);
   }
+  if (!found.incomplete.empty())
+    *context.err << "cairn: warning: the list may grow, because " << found.incomplete << std::endl;
   std::sort(found.ranges.begin(), found.ranges.end(), [](const auto& a, const auto& b) {
     return a.path() != b.path() ? a.path() < b.path() : a.offset() < b.offset();
   });
@@ -121,7 +125,8 @@ Status ListLosses(Context& context, const LossSelection& options) {
                    << std::endl;
   } else if (found.ranges.empty()) {
     const std::string text = rolled_back.Text();
-    *context.out << (text.empty() ? LossesText({}) + "\n" : text) << std::flush;
+    const std::string none = found.incomplete.empty() ? LossesText({}) : "no loss is known yet";
+    *context.out << (text.empty() ? none + "\n" : text) << std::flush;
   } else {
     *context.out << LossesText(found.ranges) << (rolled_back.files.empty() ? "\n" : "\n\n")
                  << rolled_back.Text() << std::flush;

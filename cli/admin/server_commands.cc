@@ -5,6 +5,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
+#include <future>
 #include <memory>
 #include <optional>
 #include <nlohmann/json.hpp>
@@ -159,6 +160,10 @@ Status WaitForDrain(Context& context, AdminClient& admin, uint32_t id) {
   return {StatusCode::kInterrupted, "interrupted; the drain goes on (cairn server show tells how far it is)"};
 }
 
+std::string FileCount(const proto::Impact& impact, uint64_t files) {
+  return (impact.files_incomplete() && files > 0 ? "at least " : "") + std::to_string(files);
+}
+
 // A drained server keeps each copy until another server has it, so the harm of its absence does not apply.
 std::string DrainText(uint32_t id, const proto::Impact& impact) {
   std::string examples;
@@ -176,23 +181,21 @@ std::string DrainText(uint32_t id, const proto::Impact& impact) {
 std::string MaintenanceText(uint32_t id, const proto::Impact& impact) {
   std::string text = fmt::format("While cs{} is away:\n  {:>12} chunks have a copy there, which is not replaced\n"
                                  "  {:>12} could not be written ({} files)\n  {:>12} could not be read ({} files)\n",
-                                 id, impact.chunks(), impact.chunks_unwritable(), impact.files_unwritable(),
-                                 impact.chunks_unreadable(), impact.files_unreadable());
-  if (impact.chunks_unwritable() + impact.chunks_unreadable() == 0) return text;
+                                 id, impact.chunks(), impact.chunks_unwritable(), FileCount(impact, impact.files_unwritable()),
+                                 impact.chunks_unreadable(), FileCount(impact, impact.files_unreadable()));
+  if (impact.chunks_unwritable() + impact.chunks_unreadable() == 0 || impact.example_paths().empty()) return text;
   text += "  for example:\n";
   for (const std::string& path : impact.example_paths()) text += "    " + Printable(path) + "\n";
   return text;
 }
 
-void AnnounceLongCheck(Context& context, AdminClient& admin) {
-  constexpr uint64_t kChunksPerSecond = 50'000;
-  const auto status = admin.ClusterStatus();
-  if (!status.ok()) return;
-  uint64_t chunks = 0;
-  for (const auto& server : status->servers()) chunks = std::max(chunks, server.chunks());
-  if (chunks < 10 * kChunksPerSecond) return;
-  *context.err << fmt::format("checking up to {} chunks for each server concerned: about {} each\n", chunks,
-                              HumanDuration(static_cast<int64_t>(chunks / kChunksPerSecond)));
+// Says so if `ask` takes long, as it does when the master has to read the servers' chunks.
+template <typename Ask>
+auto WithNotice(Context& context, const Ask& ask) {
+  auto answer = std::async(std::launch::async, ask);
+  if (answer.wait_for(std::chrono::seconds(5)) == std::future_status::timeout)
+    *context.err << "the master is checking chunk by chunk, about three million a minute" << std::endl;
+  return answer.get();
 }
 
 Status ChangeServer(Context& context, const ServerOptions& options, proto::ServerAction action) {
@@ -206,12 +209,12 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
   request.set_operator_(UserName(getuid()));
   request.set_force(options.force);
   request.set_preview(options.preview);
+  request.set_quick(!context.json);  // programs rely on exact counts of files
   if (action == proto::SERVER_MAINTENANCE) {
     CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds, ParseSeconds(options.duration, {.name = "--for", .warn = WarnTo(*context.err)}));
     request.set_seconds(seconds);
   }
-  if (action == proto::SERVER_DRAIN || action == proto::SERVER_MAINTENANCE || action == proto::SERVER_REMOVE) AnnounceLongCheck(context, admin);
-  CAIRN_ASSIGN_OR_RETURN(const auto response, admin.ChangeServer(request));
+  CAIRN_ASSIGN_OR_RETURN(const auto response, WithNotice(context, [&] { return admin.ChangeServer(request); }));
   const bool refused = response.status().code() != 0;
   if (context.json) {
     *context.out << JsonText(ToJson(response)) << std::endl;
@@ -264,6 +267,7 @@ Status SetServer(Context& context, const SetOptions& options) {
 
 struct WhatIfOptions {
   std::vector<std::string> lose;
+  bool quick = false;
 };
 
 Status WhatIf(Context& context, const WhatIfOptions& options) {
@@ -272,13 +276,15 @@ Status WhatIf(Context& context, const WhatIfOptions& options) {
   AdminClient admin(context, masters);
   CAIRN_RETURN_IF_ERROR(ParseServerSelection(admin, options.lose, request.mutable_servers(), request.mutable_racks(),
                                              request.mutable_zones()));
-  AnnounceLongCheck(context, admin);
-  CAIRN_ASSIGN_OR_RETURN(const auto response, admin.WhatIf(request));
-  if (context.json) {
-    *context.out << JsonText(ToJson(response.impact())) << std::endl;
-  } else {
-    *context.out << ImpactText(response.impact()) << std::flush;
-  }
+  const auto ask = [&] { return admin.WhatIf(request); };
+  request.set_quick(options.quick || !context.json);
+  CAIRN_ASSIGN_OR_RETURN(auto response, WithNotice(context, ask));
+  *context.out << (context.json ? JsonText(ToJson(response.impact())) + "\n" : ImpactText(response.impact())) << std::flush;
+  if (options.quick || !response.impact().files_incomplete()) return Status::Ok();
+  *context.out << "\nCounting the files; --quick leaves this out." << std::endl;
+  request.set_quick(false);
+  CAIRN_ASSIGN_OR_RETURN(response, WithNotice(context, ask));
+  *context.out << ImpactText(response.impact()) << std::flush;
   return Status::Ok();
 }
 
@@ -330,11 +336,15 @@ std::string ImpactText(const proto::Impact& impact) {
   text += fmt::format("  {:>12} of them would have fewer copies than their policy asks for\n",
                       impact.chunks_below_policy());
   text += fmt::format("  {:>12} could not be written ({} files)\n", impact.chunks_unwritable(),
-                      impact.files_unwritable());
+                      FileCount(impact, impact.files_unwritable()));
   text += fmt::format("  {:>12} could not be read ({} files)\n", impact.chunks_unreadable(),
-                      impact.files_unreadable());
-  text += fmt::format("  {:>12} would be lost ({} files)\n", impact.chunks_lost(), impact.files_lost());
-  text += fmt::format("  {:>12} would find no other server\n", impact.chunks_homeless());
+                      FileCount(impact, impact.files_unreadable()));
+  text += fmt::format("  {:>12} would be lost ({} files)\n", impact.chunks_lost(), FileCount(impact, impact.files_lost()));
+  if (impact.chunks_unreadable() > impact.chunks_lost())
+    text += fmt::format("  {:>12} more would be lost unless servers return that are away now\n", impact.chunks_unreadable() - impact.chunks_lost());
+  text += fmt::format("  {:>12} would find no other server{}\n", impact.chunks_homeless(),
+                      impact.fit_estimated() && impact.chunks_homeless() > 0 ? ", at worst" : "");
+  if (impact.missing_bytes() > 0) text += fmt::format("  {:>12} {}\n", "", Printable(impact.missing_room()));
   text += fmt::format("  {:>12} to copy, {} free on the other servers{}\n",
                       HumanBytes(impact.bytes_to_copy()), HumanBytes(impact.free_bytes_elsewhere()),
                       impact.eta_seconds() == 0
@@ -406,6 +416,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
   auto what = std::make_shared<WhatIfOptions>();
   CLI::App* whatif = app.add_subcommand("whatif", "What the loss of servers, racks or zones would mean now");
   whatif->add_option("--lose", what->lose, "cs3,rack:B,zone:west")->required()->delimiter(',');
+  whatif->add_flag("--quick", what->quick, "Count the chunks, but do not scan for their files");
   whatif->add_flag("--json", context.json, "For programs");
   whatif->callback([&context, what] { context.Report(WhatIf(context, *what)); });
 }

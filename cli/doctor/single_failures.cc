@@ -49,7 +49,7 @@ void FindWeakMasters(const proto::MasterGroupStatus& group, WeakPoints& found) {
   }
 }
 
-// The check reads the record of every replica.
+// The check may have to read the record of every replica.
 bool TooLargeToWalk(const proto::StatusResponse& status) { return status.chunks() > 1'000'000; }
 
 void FindWeakServers(const proto::StatusResponse& status, AdminClient& admin, WeakPoints& found) {
@@ -63,6 +63,7 @@ void FindWeakServers(const proto::StatusResponse& status, AdminClient& admin, We
   for (const proto::ServerStatus& server : status.servers()) {
     if (server.state() != "up") continue;
     hosts[server.host_id()].add_servers(server.server());
+    hosts[server.host_id()].set_quick(true);
     ++up;
   }
   for (const auto& [host, request] : hosts) {
@@ -81,10 +82,11 @@ void FindWeakServers(const proto::StatusResponse& status, AdminClient& admin, We
     }
     const proto::Impact& impact = answer->impact();
     if (impact.files_unreadable() + impact.files_unwritable() == 0) continue;
-    found.push_back(
-        fmt::format("the loss of the host of {} leaves {} files unreadable and {} unwritable; give them more "
-                    "replicas or the failure domain host",
-                    names, impact.files_unreadable(), impact.files_unwritable()));
+    found.push_back(fmt::format(
+        "the loss of the host of {} leaves {}{} files unreadable and {} unwritable; give them more "
+        "replicas or the failure domain host",
+        names, impact.files_incomplete() ? "at least " : "", impact.files_unreadable(),
+        impact.files_unwritable()));
   }
 }
 

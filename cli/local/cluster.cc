@@ -46,6 +46,14 @@ Status PrepareMountpoint(const std::string& path) {
   return Status::Ok();
 }
 
+// A daemon inherits the working directory, for its relative flags. In the cluster's own mount that would keep it busy.
+void LeaveOwnMount(const LocalLayout& layout) {
+  const LocalPart* own = layout.Find("mount");
+  std::error_code error;
+  const auto here = fuse::FindMountAbove(std::filesystem::current_path(error));
+  if (own != nullptr && here && here->mountpoint == own->mountpoint) std::filesystem::current_path("/", error);
+}
+
 // Does for etcd what Cairn's daemons do themselves.
 Result<pid_t> SpawnEtcd(const LocalLayout& layout, const LocalPart& part, const std::vector<std::string>& line) {
   const std::string log = layout.LogFile(part.name);
@@ -228,6 +236,7 @@ Status LocalCluster::Start(LocalPart& part, StartOptions options) {
   }
   unlink(layout_.AddressFile(part.name).c_str());
   if (part.kind == PartKind::kMaster) unlink(layout_.ConsoleUrlFile(part.name).c_str());
+  LeaveOwnMount(layout_);
   CAIRN_ASSIGN_OR_RETURN(const pid_t pid, part.kind == PartKind::kEtcd ? SpawnEtcd(layout_, part, line)
                                                                        : Spawn(line, layout_.ErrorFile(part.name)));
   started_.emplace_back(part.name, pid);
@@ -352,7 +361,8 @@ Status LocalCluster::AwaitChunkservers() {
     return missing.empty() && status.ok();
   });
   for (const std::string& name : removed)
-    Progress(name, "was removed from the cluster and does not serve; with an empty " + layout_.DataDirectory(name) + " it joins as a new server");
+    Progress(name, "was removed from the cluster and does not serve; it joins as a new server if you move " + layout_.DataDirectory(name) +
+                       " aside, which you must keep while `cairn loss list` names files");
   if (all) return conflict;
   if (!last.ok()) return last.WithContext("the master stopped answering");
   for (const std::string& name : missing)

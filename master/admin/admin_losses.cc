@@ -10,6 +10,7 @@
 #include "master/recovery/history_gate.h"
 #include "master/repair/chunk_loss.h"
 #include "master/repair/repair_manager.h"
+#include "master/repair/replica_audit.h"
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
@@ -17,6 +18,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/lost_disks.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/shown_reader.h"
 #include "master/store/meta_store.h"
@@ -47,6 +49,25 @@ std::string ReadOnlyHint(const ServerRegistry& servers, const proto::ChunkRecord
   return {};
 }
 
+std::string MovedDiskHint(const MetaReader& meta, const proto::ChunkRecord& record) {
+  for (const uint32_t member : record.members()) {
+    if (DiskLeftSince(meta, ServerId(member), Epoch(record.epoch())))
+      return "; a disk has left " + ToString(ServerId(member)) +
+             ": once a running server has adopted it, `cairn loss accept` goes on from the copy on it";
+  }
+  return {};
+}
+
+std::string WhyLossesMayBeUnknown(const LossAdmin::Deps& deps) {
+  for (const auto& [id, server] : deps.servers.all()) {
+    if (!server.up) continue;
+    if (!server.reported) return ToString(id) + " has not reported its replicas yet";
+    if (server.lost_disk() && !deps.audit.Audited(id))
+      return ToString(id) + " is still being asked which replicas its lost disk had";
+  }
+  return {};
+}
+
 Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& request,
                   proto::LossesResponse* response) {
   // An empty list would pass for "nothing is lost".
@@ -63,7 +84,8 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
   CAIRN_RETURN_IF_ERROR(BrowseSnapshot(ShownReader(deps.meta), browse, &found));
   const InodeId top(found.attr().inode());
 
-  const std::vector<ChunkId> page = AllChunks(deps.meta, ChunkId(request.after()), kLossesPage);
+  response->set_incomplete(WhyLossesMayBeUnknown(deps));
+  const std::vector<ChunkId> page = deps.repair.PossibleLosses(ChunkId(request.after()), kLossesPage);
   if (page.size() == kLossesPage) response->set_next(page.back().value());
   const char* hint = ServersWithQuarantine(deps.servers).empty()
                          ? ""
@@ -87,7 +109,8 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
       range->set_offset(record->index() * file->chunk_bytes());
       range->set_length(record->length());
       range->set_kind(std::string(LossKindName(loss->kind)));
-      range->set_reason(EscapeInvalidUtf8(loss->reason) + hint + ReadOnlyHint(deps.servers, *record));
+      range->set_reason(EscapeInvalidUtf8(loss->reason) + hint + ReadOnlyHint(deps.servers, *record) +
+                        MovedDiskHint(deps.meta, *record));
     }
     if (static_cast<size_t>(response->ranges_size()) > kLossesPage) {
       response->set_next(chunk.value());

@@ -15,6 +15,7 @@ class HistoryGate;
 class LossFinder;
 class MetaReader;
 class RepairManager;
+class ReplicaAudit;
 class RoundClock;
 class ServerRegistry;
 struct CoreOptions;
@@ -28,6 +29,7 @@ class LossAdmin {
     const ServerRegistry& servers;
     Commander& commander;
     const HistoryGate& gate;
+    const ReplicaAudit& audit;
     const RepairManager& repair;
     LossFinder& losses;
     ChunkAdmin& chunk_admin;

@@ -77,7 +77,8 @@ void AddMissingDisk(const ServerInfo& server, const proto::DiskRecord& record, p
   if (server.mode == proto::SERVER_REMOVED) return;
   response->add_warnings(ToString(server.id) + " disk " + record.path() + " (" + record.disk_uuid() +
                          ") is missing: the server was started without it. Start it with --data " + record.path() +
-                         " again, or, if it is gone for good, cairn disk forget " + record.disk_uuid());
+                         " again, or another server with that disk and --adopt " + ToString(server.id) +
+                         ", or, if it is gone for good, cairn disk forget " + record.disk_uuid());
 }
 
 void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::StatusResponse* response) {
@@ -166,7 +167,7 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
     }
   }
   for (const proto::DiskRecord& record : server.roster) {
-    if (record.missing()) AddMissingDisk(server, record, status, response);
+    if (record.missing() && !record.moved()) AddMissingDisk(server, record, status, response);
   }
   if (server.up && std::abs(server.clock_skew_ns) > deps.options.clock_skew_warning_ms * kNanosPerMilli) {
     response->add_warnings("the clock of " + ToString(server.id) + " differs by " +

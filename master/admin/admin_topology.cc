@@ -4,12 +4,15 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/disk_rules.h"
 #include "common/log.h"
+#include "common/move_room.h"
 #include "master/control/server_keeper.h"
 #include "master/log/event_log.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
+#include "master/servers/spare_room.h"
 
 namespace cairn::master {
 namespace {
@@ -53,24 +56,71 @@ struct FoundDisk {
   const proto::DiskInfo* info = nullptr;  // as its server reports it; nullptr: it does not
 };
 
-FoundDisk FindDisk(const ServerRegistry& servers, const std::string& uuid) {
+// After a metadata restore, an adopted disk is also on record as missing from its former server.
+FoundDisk FindDisk(const ServerRegistry& servers, const std::string& uuid, bool prefer_missing) {
   FoundDisk found;
   for (const auto& [id, server] : servers.all()) {
     if (server.mode == proto::SERVER_REMOVED) continue;
     for (size_t i = 0; i < server.roster.size(); ++i) {
-      if (server.roster[i].disk_uuid() != uuid) continue;
+      if (server.roster[i].disk_uuid() != uuid || server.roster[i].moved()) continue;
       found = {.server = &server, .roster = server.roster, .at = i, .info = nullptr};
       for (const proto::DiskInfo& disk : server.disks) {
         if (disk.disk_uuid() == uuid) found.info = &disk;
       }
-      return found;
+      if (server.roster[i].missing() == prefer_missing) return found;
     }
   }
   return found;
 }
 
+uint64_t BytesToDrain(const proto::DiskInfo& disk) { return RoomOfCopies(disk.used_bytes(), disk.chunks()); }
+
+struct DrainRoom {
+  size_t targets = 0;
+  uint64_t bytes = 0;
+  bool any_takes_chunks = false;  // of all disks that stay
+};
+
+// By the rules of the server's own moves (disk_rules.h), once its other drains have ended.
+DrainRoom RoomToDrain(const FoundDisk& disk, bool keeps_trash) {
+  ServerInfo after = *disk.server;
+  std::vector<DiskRoom> staying;
+  std::vector<DiskRoom> targets;
+  DrainRoom room;
+  for (proto::DiskInfo& each : after.disks) {
+    // By the roster: heartbeats tell of a drain only later.
+    each.set_draining(each.disk_uuid() == disk.info->disk_uuid() || std::ranges::any_of(disk.roster, [&](const proto::DiskRecord& record) {
+                        return record.draining() && record.disk_uuid() == each.disk_uuid();
+                      }));
+    if (each.failed() || each.draining()) continue;
+    room.any_takes_chunks |= TakesNewChunks(each);
+    staying.push_back({each.file_system_id(), each.free_bytes(), each.reserve_bytes(), each.total_bytes()});
+    if (!IsHung(each) && each.storage_class() == disk.info->storage_class()) targets.push_back(staying.back());
+  }
+  // A move within one file system frees what it takes.
+  const auto stays_put = [&](const proto::DiskInfo& each) {
+    return !each.file_system_id().empty() && std::ranges::count(targets, each.file_system_id(), &DiskRoom::file_system) > 0;
+  };
+  uint64_t on_targets = RoomForDiskMoves(targets);
+  uint64_t beside_trash = RoomBesideTrash(staying, keeps_trash ? TrashMarginBytes(after) : 0);
+  for (const proto::DiskInfo& each : after.disks) {
+    if (each.failed() || !each.draining() || each.disk_uuid() == disk.info->disk_uuid() || stays_put(each)) continue;
+    beside_trash -= std::min(beside_trash, BytesToDrain(each));
+    if (each.storage_class() == disk.info->storage_class()) on_targets -= std::min(on_targets, BytesToDrain(each));
+  }
+  room.targets = targets.size();
+  // A replica is not split, so some of each further disk stays unused.
+  const uint64_t usual_bytes = disk.info->used_bytes() / std::max<uint64_t>(1, disk.info->chunks());
+  if (targets.size() > 1) on_targets -= std::min(on_targets, (targets.size() - 1) * usual_bytes);
+  room.bytes = std::min(on_targets, beside_trash);
+  const uint64_t needed = BytesToDrain(*disk.info);
+  if (stays_put(*disk.info) && room.bytes > usual_bytes) room.bytes = std::max(room.bytes, needed);
+  room.bytes -= std::min(room.bytes, needed - disk.info->used_bytes());
+  return room;
+}
+
 // Why a disk cannot be drained at all; what could be forced goes to *response.
-Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
+Status CheckDrain(const FoundDisk& disk, bool keeps_trash, proto::ChangeDiskResponse* response) {
   const std::string name = ToString(disk.server->id);
   if (!disk.server->up || disk.info == nullptr)
     return {StatusCode::kFailedPrecondition, name + (disk.server->up ? " no longer has the disk" : " is down") +
@@ -83,21 +133,13 @@ Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
     return {StatusCode::kFailedPrecondition,
             "the disk has failed (" + disk.info->problem() + "): what it held is copied from other servers by itself"};
   }
-  size_t others = 0;
-  for (const proto::DiskInfo& other : disk.server->disks) {
-    if (other.disk_uuid() == disk.info->disk_uuid() || other.failed() || IsHung(other) || other.draining() ||
-        other.storage_class() != disk.info->storage_class()) {
-      continue;
-    }
-    ++others;
-    if (other.free_bytes() > other.reserve_bytes())
-      response->set_room_bytes(response->room_bytes() + other.free_bytes() - other.reserve_bytes());
-  }
+  const DrainRoom room = RoomToDrain(disk, keeps_trash);
+  const std::string tags = disk.info->storage_class().empty() ? "" : " with the tags '" + disk.info->storage_class() + "'";
+  response->set_room_bytes(room.bytes);
   response->set_bytes(disk.info->used_bytes());
-  if (others == 0) {
+  if (room.targets == 0) {
     const Status alone{StatusCode::kFailedPrecondition,
-            name + " has no other working disk" +
-                (disk.info->storage_class().empty() ? std::string() : " with the tags '" + disk.info->storage_class() + "'") +
+            name + " has no other working disk" + tags +
                 " that its chunks could move to; drain the server instead (cairn server drain " + name + ")"};
     const uint64_t own = disk.info->draining() ? 0 : FreeAboveReserve(*disk.info);
     if (!disk.server->mixed || disk.server->free_bytes("") <= own) return alone;
@@ -106,9 +148,13 @@ Status CheckDrain(const FoundDisk& disk, proto::ChangeDiskResponse* response) {
     return Status::Ok();
   }
   if (response->bytes() > response->room_bytes()) {
-    response->add_refusals(std::to_string(response->bytes()) + " bytes are on it, and the other " + std::to_string(others) +
-                           (others == 1 ? " disk has " : " disks have ") + std::to_string(response->room_bytes()) +
-                           " bytes of room; add a disk, or drain the server");
+    response->add_refusals(fmt::format("{} MiB are missing on {}: {} bytes are on it, and the other {} {}{} {} {} bytes of room beside what "
+                                       "writes{} need; add a disk, or drain the server",
+                                       ((response->bytes() - room.bytes) >> 20) + 1, name, response->bytes(), room.targets,
+                                       room.targets == 1 ? "disk" : "disks", tags, room.targets == 1 ? "has" : "have", room.bytes,
+                                       keeps_trash ? " and the trash" : ""));
+  } else if (!room.any_takes_chunks && TakesNewChunks(*disk.info)) {
+    response->add_refusals("all other disks of " + name + " are full, so it would take no more writes; add a disk");
   }
   return Status::Ok();
 }
@@ -165,7 +211,7 @@ proto::ChangeDiskResponse TopologyAdmin::ChangeDisk(const proto::ChangeDiskReque
     *response.mutable_status() = ToProto(status);
     return response;
   };
-  FoundDisk disk = FindDisk(deps_.servers, request.disk_uuid());
+  FoundDisk disk = FindDisk(deps_.servers, request.disk_uuid(), request.action() == proto::DISK_FORGET);
   if (disk.server == nullptr)
     return fail(Status(StatusCode::kNotFound, "no server has, or had, a disk " + request.disk_uuid()));
   if (request.force() && request.reason().empty())
@@ -177,7 +223,7 @@ proto::ChangeDiskResponse TopologyAdmin::ChangeDisk(const proto::ChangeDiskReque
   std::string outcome;
   switch (request.action()) {
     case proto::DISK_DRAIN: {
-      const Status checked = CheckDrain(disk, &response);
+      const Status checked = CheckDrain(disk, deps_.spare_room.keeps_trash(), &response);
       if (!checked.ok()) return fail(checked);
       if (response.refusals_size() > 0 && !request.force() && !request.preview())
         return fail(Status(StatusCode::kFailedPrecondition, "refused: " + response.refusals(0)));

@@ -12,6 +12,7 @@ class RoundClock;
 class ServerKeeper;
 class ServerRegistry;
 class ServerSender;
+class SpareRoom;
 
 class TopologyAdmin {
  public:
@@ -21,6 +22,7 @@ class TopologyAdmin {
     const ServerRegistry& servers;
     ServerSender& to_servers;
     ServerKeeper& server_keeper;
+    const SpareRoom& spare_room;
   };
 
   explicit TopologyAdmin(const Deps& deps) : deps_(deps) {}

@@ -5,9 +5,10 @@
 #include <unordered_set>
 
 #include "common/clock.h"
-#include "master/placement/no_place.h"
+#include "master/admin/impact_count.h"
 #include "master/servers/usable_space.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_cursor.h"
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
@@ -17,7 +18,6 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kImpactPage = 2000;
 constexpr int kMaxExamples = 10;
 
 // One kind of harm: how many files, and some of them by name.
@@ -34,43 +34,33 @@ struct Harm {
 class Walk {
  public:
   Walk(const MetaReader& reader, const ServerRegistry& servers, const std::set<ServerId>& gone, const KnownDamage& damage)
-      : reader_(reader), servers_(servers), gone_(gone), damage_(damage) {}
+      : reader_(reader), count_(reader, servers, gone, damage) {}
 
-  void Run(proto::Impact* impact) {
-    impact_ = impact;
-    for (ServerId server : gone_) {
-      impact->add_servers(server.value());
-      for (ChunkId after;;) {
-        const std::vector<ChunkId> page = ChunksOfServer(reader_, server, after, kImpactPage);
-        for (ChunkId chunk : page) Count(server, WholeChunkOf(chunk));
-        if (page.size() < kImpactPage) break;
-        after = page.back();
+  // False if there are more chunks.
+  bool Run(uint64_t most_chunks) {
+    for (ServerId server : count_.leaving()) {
+      for (ChunkCursor cursor(server); const ChunkId stored = cursor.Next(reader_);) {
+        if (most_chunks-- == 0) return false;
+        Count(server, WholeChunkOf(stored));
       }
     }
-    impact->set_files_lost(lost_.files.size());
-    impact->set_files_unreadable(unreadable_.files.size());
-    impact->set_files_unwritable(unwritable_.files.size());
-    const auto reason = std::ranges::max_element(homeless_reasons_, {}, [](const auto& entry) { return entry.second; });
-    if (reason != homeless_reasons_.end()) impact->set_homeless_reason(reason->first);
+    return true;
+  }
+  ImpactCount& count() { return count_; }
+
+  void AddFiles(proto::Impact* impact) {
+    impact_ = impact;
+    const auto files = [&](const Harm& harm, uint64_t chunks) {
+      return std::max<uint64_t>(harm.files.size(), impact->files_incomplete() && chunks != 0);
+    };
+    impact->set_files_lost(files(lost_, impact->chunks_lost()));
+    impact->set_files_unreadable(files(unreadable_, impact->chunks_unreadable()));
+    impact->set_files_unwritable(files(unwritable_, impact->chunks_unwritable()));
     Examples("lost", lost_) || Examples("unreadable", unreadable_) || Examples("unwritable", unwritable_) ||
         Examples("homeless", homeless_);
   }
 
  private:
-  const std::vector<PlacementServer>& Candidates(const proto::Policy& policy) {
-    auto [it, inserted] = candidates_.try_emplace({policy.storage_class(), ServersOf(policy)});
-    if (inserted) {
-      it->second = servers_.ForPlacement(policy.storage_class(), ServersOf(policy));
-      for (PlacementServer& server : it->second) {
-        if (server.reachable) continue;
-        server.accepting = false;
-        server.closed_as = "unreachable";
-      }
-      std::erase_if(it->second, [&](const PlacementServer& server) { return gone_.contains(server.server); });
-    }
-    return it->second;
-  }
-
   const proto::Policy& PolicyOf(const proto::ChunkRecord& record) {
     const InodeId inode(record.shared() || record.aged() ? 0 : record.inode());
     if (!inode || inode != policy_inode_) {
@@ -87,63 +77,16 @@ class Walk {
     // The first of a family on this server may need blocks of older members that are elsewhere.
     const uint64_t family = record->lineage().family();
     const bool first = family == 0 || families_.emplace(server, family).second;
-    const uint64_t bytes = first ? BytesPerMember(*record) : StoredBytesOf(reader_, chunk, *record);
-    impact_->set_bytes(impact_->bytes() + bytes);  // of each server's copy
-    uint32_t gone_members = 0;
-    uint32_t members_up = 0;
-    Survival kept{MembersToRead(*record)};
-    Survival at_hand = kept;
-    PlacementRequest request;
-    const bool open = record->state() == proto::CHUNK_OPEN;
-    for (uint32_t value : record->members()) {
-      const ServerId member(value);
-      if (gone_.contains(member)) {
-        ++gone_members;
-        // Counted once, when its first server that goes is walked.
-        if (member < server) return;
-        continue;
-      }
-      const ServerInfo* info = servers_.Find(member);
-      if (info == nullptr || info->mode == proto::SERVER_REMOVED) continue;
-      request.keep.push_back(member);
-      const bool carries = open || std::find(record->carriers().begin(), record->carriers().end(), value) !=
-                                       record->carriers().end();
-      members_up += info->dependable();
-      if (!carries || damage_.Has(member, chunk)) continue;
-      ++kept.intact;
-      at_hand.intact += info->dependable() && !damage_.unsure.contains(member);
+    const uint64_t bytes = first ? StoredBytesPerMember(*record) : StoredBytesOf(reader_, chunk, *record);
+    // Counted once, when its first server that goes is walked.
+    for (uint32_t member : record->members()) {
+      if (ServerId(member) < server && count_.leaving().contains(ServerId(member))) return;
     }
-    const proto::Policy& policy = PolicyOf(*record);
-    const uint32_t wanted = IsCoded(*record) ? record->replicas() : policy.replicas();
-    impact_->set_chunks(impact_->chunks() + 1);
-    impact_->set_bytes_to_copy(impact_->bytes_to_copy() + bytes * gone_members);
-    if (kept.intact < wanted) impact_->set_chunks_below_policy(impact_->chunks_below_policy() + 1);
-    if (members_up < std::max(record->write_quorum(), MembersToRead(*record))) {
-      impact_->set_chunks_unwritable(impact_->chunks_unwritable() + 1);
-      unwritable_.Add(FilesOfChunk(reader_, *record));
-    }
-    if (!at_hand.readable()) {
-      impact_->set_chunks_unreadable(impact_->chunks_unreadable() + 1);
-      unreadable_.Add(FilesOfChunk(reader_, *record));
-    }
-    if (!kept.readable()) {
-      impact_->set_chunks_lost(impact_->chunks_lost() + 1);
-      lost_.Add(FilesOfChunk(reader_, *record));
-    }
-    request.replicas = static_cast<uint32_t>(request.keep.size()) + gone_members;
-    request.replicas = std::min(request.replicas, wanted);  // a lower N needs no new home
-    request.write_quorum = 0;
-    auto domain = ParseFailureDomain(policy.failure_domain());
-    if (domain.ok()) request.domain = *domain;
-    request.scatter_width = IsCoded(*record) ? 0 : policy.scatter_width();
-    const auto placed = Place(request, Candidates(policy), chunk.value());
-    if (!placed.ok() || placed->size() < request.replicas) {
-      impact_->set_chunks_homeless(impact_->chunks_homeless() + 1);
-      homeless_.Add(FilesOfChunk(reader_, *record));
-      const std::string code =
-          IsCoded(*record) ? "; they are coded as " + CodeOf(record->stripe()).Text() + ", so add a server or set a smaller cold_code first" : "";
-      ++homeless_reasons_[NoPlaceReason(request, Candidates(policy)) + code];
-    }
+    const ImpactCount::Harm harm = count_.AddChunk(chunk, *record, PolicyOf(*record), bytes);
+    if (harm.unwritable) unwritable_.Add(FilesOfChunk(reader_, *record));
+    if (harm.unreadable) unreadable_.Add(FilesOfChunk(reader_, *record));
+    if (harm.lost) lost_.Add(FilesOfChunk(reader_, *record));
+    if (harm.homeless && homeless_.examples.size() < kMaxExamples) homeless_.Add(FilesOfChunk(reader_, *record));
   }
 
   bool Examples(const char* kind, const Harm& harm) {
@@ -154,13 +97,9 @@ class Walk {
   }
 
   const MetaReader& reader_;
-  const ServerRegistry& servers_;
-  const std::set<ServerId>& gone_;
-  const KnownDamage& damage_;
+  ImpactCount count_;
   proto::Impact* impact_ = nullptr;
   Harm unwritable_, unreadable_, lost_, homeless_;
-  std::map<std::string, uint64_t> homeless_reasons_;
-  std::map<std::pair<std::string, ServerSet>, std::vector<PlacementServer>> candidates_;
   std::set<std::pair<ServerId, uint64_t>> families_;
   InodeId policy_inode_;
   proto::Policy policy_;
@@ -172,8 +111,26 @@ std::string Number(uint64_t count, const std::string& text) { return std::to_str
 
 proto::Impact ComputeImpact(const MetaReader& reader, const ServerRegistry& servers,
                             const std::set<ServerId>& gone, uint64_t bytes_per_second, const KnownDamage& damage) {
+  const auto quick = QuickImpact(reader, servers, gone, bytes_per_second, damage);
+  return quick && !quick->files_incomplete() ? *quick : *QuickImpact(reader, servers, gone, bytes_per_second, damage, UINT64_MAX);
+}
+
+std::optional<proto::Impact> QuickImpact(const MetaReader& reader, const ServerRegistry& servers, const std::set<ServerId>& gone,
+                                         uint64_t bytes_per_second, const KnownDamage& damage, uint64_t most_chunks) {
   proto::Impact impact;
-  Walk(reader, servers, gone, damage).Run(&impact);
+  Walk walk(reader, servers, gone, damage);
+  if (walk.Run(most_chunks)) {
+    impact = walk.count().Finish();
+  } else if (AllChunksCounted(reader)) {
+    ImpactCount count(reader, servers, gone, damage);
+    count.AddReplicaSets();
+    impact = count.Finish();
+    // Files without a new home are not counted, only named.
+    impact.set_files_incomplete(impact.chunks_unwritable() + impact.chunks_unreadable() > 0 || (impact.fit_estimated() && impact.chunks_homeless() > 0));
+  } else {
+    return std::nullopt;
+  }
+  walk.AddFiles(&impact);
   impact.set_free_bytes_elsewhere(RoomForCopies(servers, "", gone));
   if (bytes_per_second > 0 && impact.bytes_to_copy() > 0)
     impact.set_eta_seconds(std::max<uint64_t>(1, impact.bytes_to_copy() / bytes_per_second));
@@ -184,22 +141,21 @@ std::vector<std::string> Refusals(proto::ServerAction action, ServerId server, b
                                   const proto::Impact& impact) {
   std::vector<std::string> refusals;
   const std::string name = ToString(server);
+  const std::string chunks_of = impact.files_incomplete() ? "chunks of at least " : "chunks of ";
   switch (action) {
     case proto::SERVER_DRAIN:
       if (impact.chunks_homeless() > 0) {
         refusals.push_back(Number(impact.chunks_homeless(), "chunks have nowhere to go: " + impact.homeless_reason()));
-      } else if (impact.bytes_to_copy() > impact.free_bytes_elsewhere()) {
-        refusals.push_back(Number(impact.bytes_to_copy(), "bytes do not fit into the ") +
-                           Number(impact.free_bytes_elsewhere(), "bytes free elsewhere"));
+        if (impact.missing_bytes() > 0 && impact.missing_room() != impact.homeless_reason()) refusals.back() += "; " + impact.missing_room();
       }
       break;
     case proto::SERVER_MAINTENANCE:
       if (impact.chunks_unreadable() > 0) {
-        refusals.push_back(Number(impact.chunks_unreadable(), "chunks of ") +
+        refusals.push_back(Number(impact.chunks_unreadable(), chunks_of) +
                            Number(impact.files_unreadable(), "files could not be read while it is away"));
       }
       if (impact.chunks_unwritable() > 0) {
-        refusals.push_back(Number(impact.chunks_unwritable(), "chunks of ") +
+        refusals.push_back(Number(impact.chunks_unwritable(), chunks_of) +
                            Number(impact.files_unwritable(),
                                   "files would be below their write quorum while it is "
                                   "away: writes and deletes of them fail"));
@@ -207,7 +163,7 @@ std::vector<std::string> Refusals(proto::ServerAction action, ServerId server, b
       break;
     case proto::SERVER_REMOVE:
       if (impact.chunks_lost() > 0) {
-        refusals.push_back(Number(impact.chunks_lost(), "chunks of ") +
+        refusals.push_back(Number(impact.chunks_lost(), chunks_of) +
                            Number(impact.files_lost(),
                                   "files have their only current copy, or a fragment that they need, on " + name + ": they would be lost"));
       }

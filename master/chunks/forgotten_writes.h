@@ -86,6 +86,8 @@ class ForgottenWrites {
   void OnRegistered(ServerId server, bool is_new, bool answers);
   // Right before that, of one that joined after the backup that was restored: it is asked about all that it has.
   void OnJoinedSince(ServerId server);
+  // Likewise: what it answered before did not cover these disks.
+  void OnDisksAdopted(ServerId server) { answered_.erase(server); }
   void OnDown(ServerId server) { asked_.erase(server); }
   void OnAnswer(ServerId server, const proto::WrittenInReply& reply);
   // For servers of a version that cannot be asked: all that it has was looked at.

@@ -28,6 +28,7 @@
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/contains.h"
+#include "master/state/lost_disks.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
@@ -154,6 +155,10 @@ void ReconfigureOp::AddEvidence(const proto::ChunkRecord& record, replication::R
     input->lowest_base = request_.disks_full && deps_.options.rules.Hold(ServiceRule::kFullDisksRecover);
     return;
   }
+  // A member whose disk has left answers as after a power cut. But the seal is not gone: the server that has the disk now may only be down.
+  const auto disk_left = [&](ServerId member) { return DiskLeftSince(deps_.meta, member, input->sealed.epoch); };
+  if (std::ranges::any_of(input->old.members, disk_left) && deps_.options.rules.Hold(ServiceRule::kMovedSealIsAwaited))
+    input->durable = std::max(input->durable, input->sealed);
   if (deps_.forgotten.SealIsLast(request_.chunk, record)) last_seal_ = input->sealed;
   input->seal_is_last = last_seal_ != Stamp{} && last_seal_ == input->sealed && input->outside.empty();
   if (!input->seal_is_last) return;

@@ -58,10 +58,12 @@ size_t ConversionsAtOnce(const ServerRegistry& servers) {
 ColdKeeper::ColdKeeper(const Deps& deps)
     : deps_(deps),
       scanning_(deps.time.clock(), deps.timers, [this] { return ScanOn(); }),
-      feeding_(deps.time.clock(), deps.timers, [this] { return FeedOn(); }) {}
+      feeding_(deps.time.clock(), deps.timers, [this] { return FeedOn(); }),
+      walking_(deps.time.clock(), deps.timers, [this] { return WalkOn(); }) {}
 
 void ColdKeeper::Tick() {
   if (!deps_.repair.settled() || !deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
+  walking_.Run();
   if (!cursor_ && (deps_.time.now() >= next_pass_ns_ || passes_owed_ > 0)) cursor_.emplace();
   if (cursor_) scanning_.Run();
   feeding_.Run();
@@ -69,9 +71,33 @@ void ColdKeeper::Tick() {
   StartConversions();
 }
 
-void ColdKeeper::OnPoliciesChanged() {
-  passes_owed_ = cursor_ ? 2 : 1;
+void ColdKeeper::OnPolicyChanged(InodeId top) {
+  if (!deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
+  top == kRootInode ? Recount() : walks_.Add(top);
   setbacks_.clear();
+}
+
+bool ColdKeeper::WalkOn() {
+  if (walks_.done() || deps_.time.overloaded()) return false;
+  for (const ChunkId chunk : walks_.NextPage(deps_.meta, kColdScanPage)) {
+    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (!record || record->state() == proto::CHUNK_DELETING) continue;
+    const ColdGoal goal = ColdGoalOf(deps_.meta, *record, deps_.options.min_coded_bytes);
+    const Need need = NeedOf(chunk, *record, goal);
+    const bool converts = need == Need::kCooling || need == Need::kWarming;
+    const bool kept = !goal.kept.empty() && deps_.time.TimeNow().seconds() >= goal.due_seconds;
+    // While others wait to be converted, this one may have been counted among them.
+    walk_met_cold_ |= converts || kept || IsCoded(*record) || left_ + left_in_pass_ > 0;
+    if (need == Need::kAgeing) Age(chunk, *record);
+    if (converts && due_.size() < QueueCapacity()) due_.insert(chunk);  // the recount finds the rest
+  }
+  if (walks_.done() && std::exchange(walk_met_cold_, false)) Recount();
+  return !walks_.done();
+}
+
+void ColdKeeper::Age(ChunkId chunk, const proto::ChunkRecord& record) {
+  (void)LogFormChange(deps_.pipeline,
+                      FormChange(proto::ChangeFormCmd::AGE, chunk, record, {}));  // or in the next pass
 }
 
 ColdKeeper::Need ColdKeeper::NeedOf(ChunkId chunk, const proto::ChunkRecord& record,
@@ -104,13 +130,11 @@ Levels ColdKeeper::GivenUp(const proto::ChunkRecord& record, const ColdGoal& goa
 
 bool ColdKeeper::ScanOn() {
   if (!cursor_ || deps_.time.overloaded()) return false;
-  const std::vector<ChunkId> page = AllChunks(deps_.meta, *cursor_, kColdScanPage);
-  for (const ChunkId chunk : page) {
+  for (const ChunkId chunk : cursor_->NextPage(deps_.meta, kColdScanPage)) {
     const auto record = ChunkRecordOf(deps_.meta, chunk);
     if (record && record->state() != proto::CHUNK_DELETING) Survey(chunk, *record);
-    cursor_ = chunk;
   }
-  if (page.size() == kColdScanPage) return true;
+  if (!cursor_->done()) return true;
   cursor_.reset();
   counted_ = std::exchange(counting_, {});
   passes_owed_ = std::max(passes_owed_ - 1, 0);
@@ -146,9 +170,7 @@ void ColdKeeper::Survey(ChunkId chunk, const proto::ChunkRecord& record) {
     case Need::kNothing:
       return;
     case Need::kAgeing:
-      (void)LogFormChange(deps_.pipeline,
-                          FormChange(proto::ChangeFormCmd::AGE, chunk, record, {}));  // or in the next pass
-      return;
+      return Age(chunk, record);
     case Need::kCooling:
       counting_.set_cooling_chunks(counting_.cooling_chunks() + 1);
       counting_.set_cooling_bytes(counting_.cooling_bytes() + bytes);
@@ -166,11 +188,11 @@ void ColdKeeper::Survey(ChunkId chunk, const proto::ChunkRecord& record) {
   }
   if (due_.contains(chunk)) return;
   if (feed_cursor_) {
-    feed_again_ |= chunk <= *feed_cursor_ && !deps_.forms.Running(chunk);
+    feed_again_ |= chunk <= feed_cursor_->position() && !deps_.forms.Running(chunk);
   } else if (due_.size() < QueueCapacity()) {
     due_.insert(chunk);
   } else {
-    feed_cursor_ = ChunkId(chunk.value() - 1);
+    feed_cursor_.emplace(ServerId{}, ChunkId(chunk.value() - 1));
   }
 }
 
@@ -180,15 +202,13 @@ size_t ColdKeeper::QueueCapacity() const {
 
 bool ColdKeeper::FeedOn() {
   if (!feed_cursor_ || due_.size() >= QueueCapacity() || deps_.time.overloaded()) return false;
-  const std::vector<ChunkId> page = AllChunks(deps_.meta, *feed_cursor_, kColdScanPage);
-  for (const ChunkId chunk : page) {
-    feed_cursor_ = chunk;
+  for (const ChunkId chunk : feed_cursor_->NextPage(deps_.meta, kColdScanPage)) {
     const auto record = ChunkRecordOf(deps_.meta, chunk);
     if (!record || record->state() != proto::CHUNK_SEALED) continue;
     const Need need = NeedOf(chunk, *record, ColdGoalOf(deps_.meta, *record, deps_.options.min_coded_bytes));
     if (need == Need::kCooling || need == Need::kWarming) due_.insert(chunk);
   }
-  if (page.size() == kColdScanPage) return true;
+  if (!feed_cursor_->done()) return true;
   feed_cursor_.reset();
   if (std::exchange(feed_again_, false)) feed_cursor_.emplace();
   return false;
@@ -221,7 +241,7 @@ void ColdKeeper::Convert(ChunkId chunk) {
     NoteOutcome(chunk, outcome);
     if (!outcome.ok()) return;
     if (left_ > 0) --left_;
-    if (left_in_pass_ > 0 && cursor_ && chunk <= *cursor_) --left_in_pass_;
+    if (left_in_pass_ > 0 && cursor_ && chunk <= cursor_->position()) --left_in_pass_;
     const int64_t rest_ns =
         std::min(kRestPerConversion * (deps_.time.now() - began_ns), kLongestConversionRestNanos);
     rests_until_ns_.push_back(deps_.time.now() + rest_ns);
@@ -265,7 +285,7 @@ void ColdKeeper::FillStatus(proto::StatusResponse* status) const {
   if (!deps_.meta.Get(Family::kMeta, kColdUsedKey)) return;
   *status->mutable_cold() = counted_;
   meter_.AddTo("cooling", status);
-  if (passes_owed_ > 0) status->set_scanning(true);
+  if (passes_owed_ > 0 || !walks_.done()) status->set_scanning(true);
   if (!counted_.problem().empty()) status->add_warnings(counted_.problem());
   if (counted_.exposed_chunks() != 0)
     status->add_warnings(

@@ -1,6 +1,7 @@
 // Walks over all chunks in the background, counts cold data, and converts a few chunks at a time to what
 // their policies ask for. It queues a bounded number of chunks. When a pass finds more, it goes on counting,
-// and a second cursor follows at the speed of the conversions.
+// and a second cursor follows at the speed of the conversions. After a change of policy it visits what that
+// governs, and counts everything anew only if cold data is among it.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -13,6 +14,7 @@
 #include "master/repair/job_meter.h"
 #include "master/runtime/slices.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/governed_chunks.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -49,7 +51,7 @@ class ColdKeeper {
   explicit ColdKeeper(const Deps& deps);
 
   void Tick();
-  void OnPoliciesChanged();
+  void OnPolicyChanged(InodeId top);
   void FillStatus(proto::StatusResponse* status) const;
   // For people.
   std::string Explain(ChunkId chunk, const proto::ChunkRecord& record) const;
@@ -65,6 +67,9 @@ class ColdKeeper {
   Need NeedOf(ChunkId chunk, const proto::ChunkRecord& record, const ColdGoal& goal) const;
   // The losses that its replicas would survive and its fragments do not.
   Levels GivenUp(const proto::ChunkRecord& record, const ColdGoal& goal) const;
+  void Recount() { passes_owed_ = cursor_ ? 2 : 1; }
+  bool WalkOn();
+  void Age(ChunkId chunk, const proto::ChunkRecord& record);
   bool ScanOn();
   void Survey(ChunkId chunk, const proto::ChunkRecord& record);
   bool FeedOn();
@@ -76,16 +81,19 @@ class ColdKeeper {
   const Deps deps_;
   Slices scanning_;
   Slices feeding_;
-  std::optional<ChunkId> cursor_;  // during a pass
+  Slices walking_;
+  PolicyWalks walks_;
+  bool walk_met_cold_ = false;
+  std::optional<ChunkCursor> cursor_;  // during a pass
   int64_t next_pass_ns_ = 0;
   int passes_owed_ = 1;  // until the counts reflect the policies
   proto::ColdStatus counting_;
   proto::ColdStatus counted_;
   std::set<ChunkId> due_;
-  std::optional<ChunkId> feed_cursor_;  // from where due_ overflowed; meanwhile passes queue nothing
-  bool feed_again_ = false;             // a pass found a chunk behind that cursor
-  uint64_t left_ = 0;                   // chunks to convert
-  uint64_t left_in_pass_ = 0;           // the same, up to cursor_
+  std::optional<ChunkCursor> feed_cursor_;  // from where due_ overflowed; meanwhile passes queue nothing
+  bool feed_again_ = false;                 // a pass found a chunk behind that cursor
+  uint64_t left_ = 0;                       // chunks to convert
+  uint64_t left_in_pass_ = 0;               // the same, up to cursor_
   JobMeter meter_;
   std::map<ChunkId, Setback> setbacks_;
   size_t running_ = 0;

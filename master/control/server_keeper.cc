@@ -93,6 +93,7 @@ void ServerKeeper::OnHeartbeat(const ServerInfo& server, const proto::Heartbeat&
     disk.set_absence_settled(true);
     settled = true;
   }
+  settled |= std::erase_if(disks, [](const proto::DiskRecord& disk) { return disk.moved() && disk.absence_settled(); }) != 0;
   TellDrainedDisks(server);
   if (settled) (void)SetDisks(server.id, disks);
 }
@@ -211,14 +212,13 @@ void ServerKeeper::TickDrain(ServerId server, Drain& drain) {
 // A deleted chunk waits until each member erased its copy. One that was removed never will.
 void ServerKeeper::ForgetDeleted(ServerId server) {
   if (deps_.log.tail_may_be_missing()) return;  // a list that is empty now may not stay so
-  ChunkId& cursor = lists_[server].forgotten_to;
-  if (!cursor) {
+  std::optional<ChunkCursor>& cursor = lists_[server].forgetting;
+  if (!cursor || cursor->done()) {
     const ChunkId first = FirstChunk(server);
     if (!first) return;
-    cursor = ChunkId(first.value() - 1);
+    cursor.emplace(server, ChunkId(first.value() - 1));
   }
-  const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, server, cursor, kForgetPage);
-  for (const ChunkId stored : page) {
+  for (const ChunkId stored : cursor->NextPage(deps_.meta, kForgetPage)) {
     const ChunkId chunk = WholeChunkOf(stored);
     auto record = ChunkRecordOf(deps_.meta, chunk);
     if (!record || record->state() != proto::CHUNK_DELETING) continue;
@@ -227,7 +227,6 @@ void ServerKeeper::ForgetDeleted(ServerId server) {
     command.mutable_chunk_erased()->set_server(server.value());
     deps_.pipeline.Apply(command);
   }
-  cursor = page.size() < kForgetPage ? ChunkId{} : page.back();
 }
 
 }  // namespace cairn::master

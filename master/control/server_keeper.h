@@ -6,12 +6,14 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/state/chunks/chunk_cursor.h"
 #include "proto/cairn/cluster.pb.h"
 #include "proto/cairn/log.pb.h"
 #include "proto/cairn/state.pb.h"
@@ -73,7 +75,7 @@ class ServerKeeper {
   struct ChunkList {
     ChunkId first;               // nothing was before it
     int64_t empty_until_ns = 0;  // it was empty, and counts as such until then
-    ChunkId forgotten_to;        // ForgetDeleted; zero: a new pass
+    std::optional<ChunkCursor> forgetting;  // ForgetDeleted
   };
   // Zero: no chunk lists the server.
   ChunkId FirstChunk(ServerId server);

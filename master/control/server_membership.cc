@@ -5,6 +5,7 @@
 #include "common/log.h"
 #include "master/access/access_records.h"
 #include "master/chunks/forgotten_writes.h"
+#include "master/control/disk_adoption.h"
 #include "master/control/server_access.h"
 #include "master/control/server_keeper.h"
 #include "master/log/commit_pipeline.h"
@@ -25,6 +26,7 @@
 #include "master/servers/capability_keys.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_sender.h"
+#include "master/servers/spare_room.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/keys.h"
 #include "master/state/state_machine.h"
@@ -66,6 +68,33 @@ Status CheckServerOwner(const MetaReader& meta, const ServerInfo& server, const 
                                          owner->name() + "`"};
 }
 
+// Taking a disk from a server needs the same right as taking its place.
+Status CheckAdoptions(const MetaReader& meta, const ServerRegistry& servers, const proto::Register& request,
+                      const security::Principal& peer) {
+  for (const proto::DiskInfo& disk : request.disks()) {
+    if (disk.former_server() == 0) continue;
+    for (const auto& [id, other] : servers.all()) {
+      if (other.uuid == request.server_uuid() || other.mode == proto::SERVER_REMOVED) continue;
+      if (other.up && other.HasDisk(disk))
+        return {StatusCode::kAlreadyExists, "disk " + disk.path() +
+                                                " cannot be adopted: " + servers.Describe(id) +
+                                                " is running with that disk, or with a copy of it"};
+      const auto record = std::ranges::find(other.roster, disk.disk_uuid(), &proto::DiskRecord::disk_uuid);
+      if (record != other.roster.end() && !record->missing())
+        CAIRN_RETURN_IF_ERROR(CheckServerOwner(meta, other, peer));
+    }
+  }
+  return Status::Ok();
+}
+
+void NoteTwin(ServerInfo& server, const proto::Register& request, int64_t now_ns) {
+  ServerInfo::Twin& twin = server.twin;
+  twin.where = request.data_address() + " on host " + request.host_name();
+  twin.shares_disk = std::ranges::any_of(request.disks(), std::bind_front(&ServerInfo::HasDisk, &server));
+  twin.last_ns = now_ns;
+  if (twin.first_ns == 0) twin.first_ns = now_ns;
+}
+
 }  // namespace
 
 void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
@@ -74,13 +103,10 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   Status check = CheckChunkserver(deps_.meta, channel->principal());  // again: the message may have waited
   if (check.ok())
     check = deps_.servers.CheckRegister(request, deps_.identity.cluster_id, deps_.time.now(), &known);
-  if (check.code() == StatusCode::kAlreadyExists && known != nullptr) {
-    ServerInfo::Twin& twin = deps_.servers.Find(known->id)->twin;
-    twin.where = request.data_address() + " on host " + request.host_name();
-    twin.last_ns = deps_.time.now();
-    if (twin.first_ns == 0) twin.first_ns = twin.last_ns;
-  }
+  if (check.code() == StatusCode::kAlreadyExists && known != nullptr)
+    NoteTwin(*deps_.servers.Find(known->id), request, deps_.time.now());
   if (check.ok() && known != nullptr) check = CheckServerOwner(deps_.meta, *known, channel->principal());
+  if (check.ok()) check = CheckAdoptions(deps_.meta, deps_.servers, request, channel->principal());
   const ServerAbilities abilities{Features::SharedWith(request.features()),
                                   FeatureLevelFromWire(request.max_feature_level())};
   const uint32_t level = FeatureLevel(deps_.meta);
@@ -159,6 +185,9 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   }
   deps_.capability_keys.OnRegistered(*deps_.servers.Find(id), reply);
   deps_.server_keeper.OnRegistered(id, request, reply);
+  deps_.disk_adoption.OnRegistered(*deps_.servers.Find(id));
+  const bool adopts = std::ranges::any_of(request.disks(), &proto::DiskInfo::former_server);
+  reply->set_disks_adopted(adopts);
   deps_.witnesses.OnRegistered(request);
   deps_.audit.OnRegistered(id);
   if (!is_new) deps_.power_cuts.OnRegistered(id, Epoch(reply->epoch_floor()));
@@ -171,7 +200,8 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
     deps_.outbox.ToServer(channel, std::move(message));
   }
   if (joined_since) deps_.forgotten.OnJoinedSince(id);
-  deps_.forgotten.OnRegistered(id, is_new && !joined_since, request.answers_written_in());
+  if (adopts) deps_.forgotten.OnDisksAdopted(id);
+  deps_.forgotten.OnRegistered(id, is_new && !joined_since && !adopts, request.answers_written_in());
   deps_.resume_procedures(id);
 }
 
@@ -213,8 +243,11 @@ void ServerMembership::OnHeartbeat(ServerInfo& server, const proto::Heartbeat& h
   message.mutable_heartbeat_reply()->set_number(heartbeat.number());
   message.mutable_heartbeat_reply()->set_sent_nanos(heartbeat.sent_nanos());
   *message.mutable_heartbeat_reply()->mutable_settings() = StoredSettings(deps_.meta);
+  if (deps_.spare_room.keeps_trash())
+    message.mutable_heartbeat_reply()->set_trash_margin_bytes(TrashMarginBytes(server));
   deps_.capability_keys.OnHeartbeat(server, heartbeat);
   deps_.server_keeper.OnHeartbeat(server, heartbeat, message.mutable_heartbeat_reply());
+  deps_.disk_adoption.OnHeartbeat(server);
   deps_.rebalancer.OnHeartbeat(server, message.mutable_heartbeat_reply());
   if (server.features.Has(Feature::kDiskPlacement))
     deps_.witnesses.OnHeartbeat(heartbeat, message.mutable_heartbeat_reply());

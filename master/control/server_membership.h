@@ -17,6 +17,7 @@ namespace cairn::master {
 class CapabilityKeys;
 class Commander;
 class CommitPipeline;
+class DiskAdoption;
 class EventLog;
 class ForgottenWrites;
 class IdAllocator;
@@ -32,6 +33,7 @@ class RoundClock;
 class ServerKeeper;
 class ServerSender;
 class SilenceClock;
+class SpareRoom;
 struct CoreOptions;
 struct TermIdentity;
 
@@ -56,9 +58,11 @@ class ServerMembership {
     ReplicaAudit& audit;
     RepairManager& repair;
     ServerKeeper& server_keeper;
+    DiskAdoption& disk_adoption;
     Rebalancer& rebalancer;
     RestoreWitnesses& witnesses;
     PowerCutWatch& power_cuts;
+    const SpareRoom& spare_room;
     // Lets the chunk procedures that wait for this server continue.
     std::function<void(ServerId)> resume_procedures;
   };

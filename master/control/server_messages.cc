@@ -36,7 +36,7 @@ void ServerMessages::Receive(ServerMessageEvent event) {
 
 bool ServerMessages::WaitsWithReports(const ServerMessageEvent& event) const {
   if (event.message->has_heartbeat() || event.message->has_result() || event.message->has_written_in()) return false;
-  return event.message->has_report() || reports_of_.contains(event.channel.get());
+  return (event.message->has_report() && !event.message->report().by_digests()) || reports_of_.contains(event.channel.get());
 }
 
 void ServerMessages::RunReports() {

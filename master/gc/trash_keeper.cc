@@ -95,7 +95,11 @@ std::set<ServerId> TrashKeeper::ShortOfSpace(std::string* reason) const {
   std::set<ServerId> servers;
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!server.up || server.mode == proto::SERVER_REMOVED || server.disks.empty()) continue;
-    const uint64_t free = server.free_bytes("");
+    uint64_t free = server.free_bytes("");
+    // No drain purges the trash: the room on its disk counts until writes to the server would fail.
+    for (const proto::DiskInfo& disk : server.disks) {
+      if (disk.draining() && !disk.failed() && (disk.chunks() > 0 || !server.full(""))) free += FreeAboveReserve(disk);
+    }
     if (free >= TrashFloorBytes(server)) continue;
     if (servers.empty()) *reason = ToString(id) + " has " + std::to_string(free >> 20) + " MiB left above its reserve";
     servers.insert(id);

@@ -8,6 +8,7 @@
 #include "master/repair/replica_audit.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
+#include "master/state/chunks/chunk_cursor.h"
 #include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -78,6 +79,23 @@ void HealthWatch::AddMisplacedReplicas(proto::StatusResponse* status) const {
   }
 }
 
+void HealthWatch::AddWaitingDrains(proto::StatusResponse* status) const {
+  constexpr size_t kAsked = 8;
+  const RepairCounters repair = deps_.repair.counters();
+  if (repair.running != 0 || repair.misplaced == 0) return;
+  for (const auto& [id, server] : deps_.servers.all()) {
+    if (server.mode != proto::SERVER_DRAINING || server.chunks() == 0) continue;
+    for (const ChunkId stored : ChunkCursor(id).NextPage(deps_.meta, kAsked)) {
+      const auto record = ChunkRecordOf(deps_.meta, WholeChunkOf(stored));
+      if (!record || record->state() != proto::CHUNK_SEALED) continue;
+      const RepairPlan plan = deps_.repair.PlanOf(WholeChunkOf(stored), *record);
+      if (plan.action != RepairAction::kWait) continue;
+      status->add_warnings("the drain of " + ToString(id) + " waits: " + plan.reason);
+      break;
+    }
+  }
+}
+
 void HealthWatch::FillStatus(proto::StatusResponse* status) const {
   if (awaiting_scan_ && mark_.holds()) {
     status->add_notes(
@@ -93,6 +111,7 @@ void HealthWatch::FillStatus(proto::StatusResponse* status) const {
   disk_drains_.AddTo("disk-drain", status, "bytes");
   disk_classes_.AddTo("disk-class", status, "replicas");
   AddMisplacedReplicas(status);
+  AddWaitingDrains(status);
   scans_.AddTo("scan", status);
   comparisons_.AddTo("compare", status, "replicas");
 }

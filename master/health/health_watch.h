@@ -62,6 +62,7 @@ class HealthWatch {
   // Servers whose disks differ say in their next heartbeat what a scan has found.
   bool HeardOfClassesSince(int64_t when_ns) const;
   void AddMisplacedReplicas(proto::StatusResponse* status) const;
+  void AddWaitingDrains(proto::StatusResponse* status) const;
   void WatchAddress(const ServerInfo& server);
   void WatchDisks(const ServerInfo& server);
 

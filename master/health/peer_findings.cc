@@ -34,6 +34,16 @@ class Complaints {
   std::string problem_;
 };
 
+// Clones that have taken turns may each hold only copies.
+std::string TwinText(const ServerInfo& server) {
+  if (server.twin.shares_disk)
+    return " has a clone: it also runs at " + server.twin.where +
+           ", and either may be the copy; stop the copy, and keep its data until the cluster is healthy";
+  return " is split: other disks of it are at " + server.twin.where +
+         "; restart that chunkserver with --adopt " + ToString(server.id) +
+         " so that their replicas count again";
+}
+
 }  // namespace
 
 void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::StatusResponse* status) {
@@ -43,10 +53,7 @@ void AddPeerFindings(const ServerRegistry& servers, int64_t now_ns, proto::Statu
     // Not a quick restart: the first process was heard well after the second one came.
     if (server.twin.first_ns != 0 && server.heard_ns - server.twin.first_ns > kPeerReportAgeNanos / 4 &&
         now_ns - server.twin.last_ns < kPeerReportAgeNanos) {
-      status->add_reasons(
-          EscapeInvalidUtf8(fmt::format("{} has a clone: it also runs at {}, and either may be the copy; "
-                                        "stop the copy, empty its data directories and start it anew",
-                                        servers.Describe(id), server.twin.where)));
+      status->add_reasons(EscapeInvalidUtf8(servers.Describe(id) + TwinText(server)));
     }
     for (const proto::PeerReport& report : server.peers) {
       const ServerInfo* peer = servers.Find(ServerId(report.server()));

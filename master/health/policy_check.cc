@@ -21,6 +21,8 @@ namespace cairn::master {
 namespace {
 
 constexpr size_t kPolicyCheckPage = 250;
+constexpr uint64_t kNewPolicyWalk = 1;
+constexpr size_t kMostPolicyWalks = 16;
 constexpr uint32_t kCatchUpStepMs = 500;
 constexpr uint32_t kCatchUpLimitMs = 10'000;
 
@@ -65,14 +67,37 @@ void JudgeChunks(const PolicyChecker::Deps& deps, InodeId top, const std::vector
 
 }  // namespace
 
+std::vector<ChunkId> PolicyChecker::NextPage(const proto::FsckPolicyRequest& request, InodeId top,
+                                             proto::FsckPolicyResponse* response) {
+  if (request.walk() == kNewPolicyWalk && top != kRootInode) walks_.emplace(kNewPolicyWalk, Walk{top});
+  auto node = walks_.extract(request.walk());
+  if (node.empty() || node.mapped().top != top) {
+    ChunkCursor all({}, ChunkId(request.after()));
+    std::vector<ChunkId> page = all.NextPage(deps_.meta, kPolicyCheckPage);
+    if (!all.done()) response->set_next(all.position().value());
+    return page;
+  }
+  Walk& walk = node.mapped();
+  std::vector<ChunkId> page;
+  for (const ChunkId chunk : walk.chunks.NextPage(deps_.meta, kPolicyCheckPage)) {
+    if (walk.seen.Insert(chunk)) page.push_back(chunk);
+  }
+  if (walk.chunks.done()) return page;
+  // By the clock, so that another leader's numbers differ.
+  node.key() = last_walk_ = std::max(last_walk_ + 1, static_cast<uint64_t>(deps_.time.wall()));
+  response->set_walk(last_walk_);
+  if (walks_.size() >= kMostPolicyWalks) walks_.erase(walks_.begin());
+  walks_.insert(std::move(node));
+  return page;
+}
+
 void PolicyChecker::CheckChunkPolicies(const proto::FsckPolicyRequest& request,
                                        std::function<void(proto::FsckPolicyResponse)> done) {
-  const std::vector<ChunkId> page = AllChunks(deps_.meta, ChunkId(request.after()), kPolicyCheckPage);
+  const InodeId top = request.inode() == 0 ? kRootInode : InodeId(request.inode());
   proto::FsckPolicyResponse response;
+  const std::vector<ChunkId> page = NextPage(request, top, &response);
   response.set_chunks_read(page.size());
   response.set_waited_ms(request.waited_ms());
-  if (page.size() == kPolicyCheckPage) response.set_next(page.back().value());
-  const InodeId top = request.inode() == 0 ? kRootInode : InodeId(request.inode());
   JudgeChunks(deps_, top, page, std::move(response), std::move(done));
 }
 

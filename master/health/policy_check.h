@@ -4,7 +4,11 @@
 #pragma once
 
 #include <functional>
+#include <map>
+#include <vector>
 
+#include "common/chunk_set.h"
+#include "master/state/chunks/governed_chunks.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -33,7 +37,19 @@ class PolicyChecker {
                           std::function<void(proto::FsckPolicyResponse)> done);
 
  private:
+  struct Walk {
+    InodeId top;
+    GovernedChunks chunks{top};
+    ChunkSet seen = {};
+  };
+
+  std::vector<ChunkId> NextPage(const proto::FsckPolicyRequest& request, InodeId top,
+                                proto::FsckPolicyResponse* response);
+
   const Deps deps_;
+  // Bounded. Each page gets a new number, so that a repeated request skips nothing.
+  std::map<uint64_t, Walk> walks_;
+  uint64_t last_walk_ = 0;
 };
 
 }  // namespace cairn::master

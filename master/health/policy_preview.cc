@@ -6,15 +6,19 @@
 #include <map>
 #include <utility>
 
+#include "common/chunk_set.h"
 #include "common/clock.h"
-#include "master/repair/chunk_policy.h"
 #include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
+#include "master/servers/copy_fit.h"
 #include "master/servers/policy_fit.h"
+#include "master/servers/spare_room.h"
 #include "master/servers/spread.h"
 #include "master/servers/usable_space.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_files.h"
+#include "master/state/chunks/governed_chunks.h"
 #include "master/state/queries.h"
 #include "master/state/state_machine.h"
 
@@ -28,28 +32,40 @@ class PolicyChangeCount {
  public:
   PolicyChangeCount(const MetaReader& before, const MetaReader& reader, const ServerRegistry& servers,
                     proto::PreviewPolicyResponse* response)
-      : before_(before), reader_(reader), servers_(servers), response_(response) {}
+      : before_(before),
+        reader_(reader),
+        servers_(servers),
+        response_(response),
+        fit_(servers, {}, TraitsOfPolicies(reader).keeps_trash) {}
 
   void Run(InodeId top) {
-    for (ChunkId after;;) {
-      const std::vector<ChunkId> page = AllChunks(reader_, after, kPreviewPage);
-      for (const ChunkId chunk : page) {
+    ChunkSet seen;
+    for (GovernedChunks chunks(top); !chunks.done();) {
+      for (const ChunkId chunk : chunks.NextPage(reader_, kPreviewPage)) {
         const auto record = ChunkRecordOf(reader_, chunk);
         if (!record || record->state() == proto::CHUNK_DELETING) continue;
-        if (ChunkIsBelow(reader_, *record, top)) Add(*record);
+        if (ChunkIsBelow(reader_, *record, top) && (top == kRootInode || seen.Insert(chunk)))
+          Add(*record, BytesToCopy(chunk, *record, top));
       }
-      if (page.size() < kPreviewPage) break;
-      after = page.back();
     }
-    if (response_->problems().empty()) CheckSpace();
+    const CopyFit::Verdict verdict = fit_.Judge();
+    if (response_->problems().empty() && verdict.missing_bytes != 0)
+      response_->add_problems("the files do not fit: of their new copies, " + verdict.missing_room);
   }
 
  private:
-  struct Demand {
-    proto::Policy policy;
-    uint64_t data_bytes = 0;
-    uint64_t copy_bytes = 0;
-  };
+  // Versions share their blocks on a new server too, if the oldest goes there.
+  uint64_t BytesToCopy(ChunkId chunk, const proto::ChunkRecord& record, InodeId top) {
+    const uint64_t whole = record.has_allocated_bytes() ? record.allocated_bytes() : record.length();
+    const uint64_t family = record.lineage().family();
+    if (family == 0 || IsCoded(record)) return whole;
+    if (families_.Insert(ChunkId(family))) {
+      const std::vector<ChunkId> versions = ChunksOfFamily(reader_, family);
+      const auto oldest = versions.empty() ? std::nullopt : ChunkRecordOf(reader_, versions.front());
+      if (!oldest || !ChunkIsBelow(reader_, *oldest, top)) return whole;
+    }
+    return std::min(whole, StoredBytesOf(reader_, chunk, record));
+  }
 
   // At worst: only the server knows which disk has the copy.
   bool ChangesDisks(const proto::ChunkRecord& record, ServerId id, const std::string& storage_class) const {
@@ -62,33 +78,25 @@ class PolicyChangeCount {
            });
   }
 
-  void Add(proto::ChunkRecord record) {
+  void Add(proto::ChunkRecord record, uint64_t bytes) {
     const ColdGoal goal = ColdGoalOf(reader_, record);
     record.set_aged(goal.due_seconds <= SystemClock::Get()->WallNanos() / kNanosPerSecond);
     const auto policy = PolicyOfChunk(reader_, record);
     if (!policy.ok() || AddCold(record, goal)) return;
-    ChunkFacts facts;
-    facts.domain = FailureDomainOf(*policy);
-    facts.storage_class = policy->storage_class();
-    facts.allowed = ServersOf(*policy);
-    for (const uint32_t member : record.members()) facts.members.push_back({.server = ServerId(member)});
-    std::erase_if(facts.members, [&](const MemberFacts& member) {
-      return ChangesDisks(record, member.server, facts.storage_class);
-    });
-    const uint64_t kept = std::min(CompliantMembers(facts, servers_), policy->replicas());
-    const uint64_t added = policy->replicas() - kept;
+    const PlacementRule rule = PlacementRule::Of(*policy);
+    std::vector<ServerId> members(record.members().begin(), record.members().end());
+    std::erase_if(members, [&](ServerId member) { return ChangesDisks(record, member, rule.storage_class); });
+    members = fit_.Compliant(rule, std::move(members));
+    const auto kept = std::min<uint32_t>(members.size(), policy->replicas());
+    const uint32_t added = policy->replicas() - kept;
     const uint64_t dropped = record.members_size() - kept;
-    const uint64_t bytes = record.has_allocated_bytes() ? record.allocated_bytes() : record.length();
     response_->set_chunks(response_->chunks() + 1);
     if (added != 0 || dropped != 0 || record.write_quorum() != policy->write_quorum()) {
       response_->set_chunks_to_change(response_->chunks_to_change() + 1);
     }
     response_->set_bytes_to_copy(response_->bytes_to_copy() + added * bytes);
     response_->set_bytes_to_free(response_->bytes_to_free() + dropped * bytes);
-    Demand& demand = demands_[policy->SerializeAsString()];
-    demand.policy = *policy;
-    demand.data_bytes += bytes;
-    demand.copy_bytes += added * bytes;
+    fit_.Add({.rule = rule, .keep = std::move(members), .copies = added}, {1, bytes});
   }
 
   // False if the chunk has replicas and keeps them for now.
@@ -124,31 +132,18 @@ class PolicyChangeCount {
       cold.set_saved_bytes_now(cold.saved_bytes_now() + saved);
       return true;
     }
-    Demand& demand = demands_[goal.policy.SerializeAsString()];
-    demand.policy = goal.policy;
-    demand.data_bytes += bytes;
-    demand.copy_bytes += after - std::min(before, after);
+    const uint32_t replicas = goal.policy.replicas();
+    fit_.Add({.rule = PlacementRule::Of(goal.policy), .copies = replicas},
+             {1, (after - std::min(before, after)) / replicas});
     return true;
-  }
-
-  void CheckSpace() {
-    for (const auto& [key, demand] : demands_) {
-      if (demand.copy_bytes == 0) continue;
-      const uint64_t capacity = UsableSpace(servers_, demand.policy).total_bytes;
-      const uint64_t room = RoomForCopies(servers_, demand.policy.storage_class(), {});
-      if (demand.data_bytes <= capacity && demand.copy_bytes <= room) continue;
-      response_->add_problems("the files do not fit: " + std::to_string(demand.data_bytes >> 20) +
-                              " MiB of data for a usable capacity of " + std::to_string(capacity >> 20) +
-                              " MiB, " + std::to_string(demand.copy_bytes >> 20) + " MiB to copy into " +
-                              std::to_string(room >> 20) + " MiB free; add disks or servers");
-    }
   }
 
   const MetaReader& before_;
   const MetaReader& reader_;
   const ServerRegistry& servers_;
   proto::PreviewPolicyResponse* const response_;
-  std::map<std::string, Demand> demands_;  // by policy
+  CopyFit fit_;
+  ChunkSet families_;
 };
 
 void PreviewColdPolicy(const MetaReader& reader, InodeId directory, const proto::PolicyStatus& use,

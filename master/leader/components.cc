@@ -149,10 +149,16 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
              erasure,
              repair,
              form_adoption,
-             std::bind_front(&FormSwitch::Running, &form_switch)}),
-      repair({options,          time,    timers,     scheduler,  meta,     ids,     servers,
-              commander,        leases,  broker,     history,    evidence, chooser, forgotten,
-              reconfigurations, deletes, recoveries, power_loss, audit,    stripes, spare_room}),
+             std::bind_front(&FormSwitch::Running, &form_switch),
+             std::bind_front(&DiskAdoption::OnCopyOutside, &disk_adoption),
+             std::bind_front(&DiskAdoption::Congested, &disk_adoption)}),
+      repair(
+          {options, time, timers, meta, servers, commander, evidence, reconfigurations, deletes, recoveries,
+           power_loss, audit, stripes},
+          {options, time, meta, servers, evidence, forgotten, reconfigurations, audit, stripes, spare_room},
+          {options, time, timers, scheduler, meta, ids, servers, commander, history, evidence, forgotten,
+           reconfigurations, deletes, audit, stripes, spare_room},
+          {time, meta, servers, leases, broker, chooser, reconfigurations, audit}),
       power_cuts({options.rules, time, pipeline, meta, servers, sessions, broker, power_loss, audit, repair}),
       replica_checker(
           {options, time, timers, meta, ids, servers, commander, reconfigurations, audit, repair}),
@@ -181,6 +187,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       policy_checker({time, timers, meta, servers, repair}),
       announcer({time, timers, servers, sessions, to_sessions}),
       server_keeper({log, time, pipeline, meta, ids, events, servers, repair, health}),
+      disk_adoption({options, time, pipeline, ids, events, servers, evidence, audit, repair, server_keeper}),
       membership({options,
                   identity,
                   time,
@@ -199,9 +206,11 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                   audit,
                   repair,
                   server_keeper,
+                  disk_adoption,
                   rebalancer,
                   restore_witnesses,
                   power_cuts,
+                  spare_room,
                   [this](ServerId server) {
                     reconfigurations.OnServerUp(server);
                     deletes.OnServerUp(server);
@@ -275,10 +284,10 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       lock_admin({time, scheduler, sessions, file_locks, events}),
       trash_admin({time, scheduler, pipeline, meta, events, sessions, broker, quota_deps}),
       server_admin({time, meta, events, servers, repair, server_keeper, membership}),
-      topology_admin({time, events, servers, to_servers, server_keeper}),
+      topology_admin({time, events, servers, to_servers, server_keeper, spare_room}),
       chunk_admin({time, timers, pipeline, meta, events, servers, commander, gate, history, chooser,
                    reconfigurations, deletes, audit, repair, losses, form_adoption, warmer, cold_keeper}),
-      loss_admin({options, time, meta, servers, commander, gate, repair, losses, chunk_admin}),
+      loss_admin({options, time, meta, servers, commander, gate, audit, repair, losses, chunk_admin}),
       quota_admin({pipeline, meta, events, credits}),
       quarantine_admin(
           {options, time, meta, ids, events, servers, commander, forgotten, reconfigurations, audit, repair}),

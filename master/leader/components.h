@@ -39,6 +39,7 @@
 #include "master/cold/cold_keeper.h"
 #include "master/cold/cooler.h"
 #include "master/cold/warmer.h"
+#include "master/control/disk_adoption.h"
 #include "master/control/server_access.h"
 #include "master/control/server_announcer.h"
 #include "master/control/server_keeper.h"
@@ -117,6 +118,7 @@
 #include "master/sessions/session_volumes.h"
 #include "master/sessions/volume_gate.h"
 #include "master/snapshots/snapshot_service.h"
+#include "master/state/chunks/replica_sets.h"
 #include "master/state/snapshots/shown_reader.h"
 #include "master/store/meta_store.h"
 
@@ -233,6 +235,11 @@ struct Components {
 
   // rebalance/
   Rebalancer rebalancer;
+  Slices chunk_count{time.clock(), timers, [this] {
+                       bool more = false;
+                       pipeline.Write([&](MetaTxn* txn) { more = CountOlderChunks(txn); });
+                       return more;
+                     }};
 
   // health/
   HealthWatch health;
@@ -241,6 +248,7 @@ struct Components {
   // control/
   ServerAnnouncer announcer;
   ServerKeeper server_keeper;
+  DiskAdoption disk_adoption;
   ServerMembership membership;
   ServerAccess server_access;
   ServerMessages server_messages;

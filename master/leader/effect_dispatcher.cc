@@ -156,12 +156,14 @@ void EffectDispatcher::UpdatePolicies(const Effects& effects, const proto::LogCo
       (command.has_transaction() && effects.directories.size() > 1) ||
       (command.has_transaction() && effects.last_name_gone.empty() && !effects.inodes.empty()) ||
       (command.has_unlink() && effects.last_name_gone.empty());
-  if (moved && LoadCounters(deps_.meta).policies() > 1 && !IsObjectTransaction(command.transaction()))
+  // It may also have dodged the walk after the removal of the last policy.
+  if (moved && (LoadCounters(deps_.meta).policies() > 1 || deps_.repair.scanning_below()) &&
+      !IsObjectTransaction(command.transaction()))
     deps_.repair.ScanSoon();
-  if (!effects.policies_changed.empty()) {
-    deps_.repair.StartScan();
+  for (const auto& [changed, before] : effects.policies_changed) {
+    deps_.repair.ScanBelow(changed);
     deps_.health.AwaitScan();
-    deps_.cold.OnPoliciesChanged();
+    deps_.cold.OnPolicyChanged(changed);
   }
 }
 

@@ -18,6 +18,8 @@ namespace {
 
 constexpr size_t kMaxEventsPerRound = 4096;
 constexpr int64_t kServeNanos = 10 * kNanosPerMilli;  // then answers leave, and the leadership is renewed
+// After a request. Its client's next one would otherwise always meet a running slice.
+constexpr int64_t kQuietAfterNanos = 20 * kNanosPerMilli;
 constexpr int64_t kPeriodNanos = 200 * kNanosPerMilli;
 constexpr int64_t kOverloadNanos = 250 * kNanosPerMilli;  // that a message waits in the inbox
 constexpr int64_t kCommitRiseNanos = 50'000;
@@ -137,6 +139,7 @@ void Leader::BeginRound() {
 
 void Leader::RunRound() {
   const int64_t now_ns = parts_->time.now();
+  const bool log_keeps_up = parts_->pipeline.committed_index() >= parts_->pipeline.log_index();
   if (!parts_->gate.open()) parts_->sessions.StartGrace(now_ns);  // clients cannot come back yet
   if (parts_->lifecycle.GraceJustEnded()) {  // whoever waited for that goes before what comes now
     parts_->id_reserver.EnsureIds();
@@ -148,10 +151,13 @@ void Leader::RunRound() {
     RunOperations();
   }
   ServeEvents();
+  const int64_t served_ns = parts_->time.clock().NowNanos();
   if (!parts_->pipeline.status().ok()) return;
   if (!parts_->gate.open()) RunGate();
   parts_->sessions.HeardUntil(parts_->silence.heard_ns());
   parts_->time.set_overloaded(now_ns - parts_->silence.taken_ns() > kOverloadNanos);
+  parts_->timers.set_idle(log_keeps_up && now_ns >= quiet_from_ns_ && events_.empty() &&
+                          parts_->fair_queue.empty());
   parts_->server_messages.RunReports();
   parts_->pipeline.RunDurable();
   parts_->commander.Expire(parts_->silence.taken_ns());
@@ -165,6 +171,7 @@ void Leader::RunRound() {
   parts_->announcer.Run();
   parts_->feeds.OnRound();
   if (parts_->pipeline.status().ok()) parts_->health.OnRound();
+  background_ns_ = parts_->time.clock().NowNanos() - served_ns;
 }
 
 void Leader::ServeEvents() {
@@ -180,17 +187,21 @@ void Leader::ServeEvents() {
   const bool shared = parts_->volume_limits.has_volumes() || !parts_->fair_queue.empty();
   // No message overtakes an operation that is runnable.
   const auto spent = [this] { return parts_->budget.spent() || parts_->scheduler.runnable(); };
+  // Other work is bounded by keys, not by time. On a starved machine it would crowd the messages out.
+  const int64_t began_ns = parts_->time.clock().NowNanos();
+  const int64_t owed_ns = std::max<int64_t>(0, background_ns_ + began_ns - now_ns - kServeNanos);
   while (!events_.empty() && !spent()) {
     if (!shared || !parts_->fair_queue.Take(events_.front())) serve(events_.front());
     events_.pop_front();
-    if (parts_->time.clock().NowNanos() - now_ns > kServeNanos) break;
+    if (parts_->time.clock().NowNanos() - began_ns > kServeNanos + owed_ns) break;
   }
-  if (shared && !parts_->scheduler.runnable()) parts_->fair_queue.Run(commit_ns_, serve, spent);
+  if (shared && !parts_->scheduler.runnable()) parts_->fair_queue.Run(commit_ns_ + owed_ns, serve, spent);
   parts_->silence.OnServed(now_ns, waiting - events_.size(), arrived);
 }
 
 void Leader::Handle(Event& event) {
   if (auto* message = std::get_if<SessionMessageEvent>(&event)) {
+    if (message->message->has_request()) quiet_from_ns_ = parts_->time.now() + kQuietAfterNanos;
     parts_->session_messages.Handle(message->channel, *message->message);
     parts_->outbox.AfterCommit([channel = message->channel] { channel->Consumed(); });
   } else if (auto* closed = std::get_if<SessionClosedEvent>(&event)) {
@@ -301,6 +312,7 @@ void Leader::RunTicks() {
       [](Components& parts) { parts.cold_keeper.Tick(); },
       [](Components& parts) { parts.health.Tick(); },
       [](Components& parts) { parts.usage_keeper.Tick(); },
+      [](Components& parts) { parts.chunk_count.Run(); },
       [](Components& parts) { parts.trash_keeper.Tick(); },
       [](Components& parts) { parts.rebalancer.Tick(); },
       [](Components& parts) { parts.volume_limits.Tick(); },

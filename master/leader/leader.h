@@ -66,8 +66,10 @@ class Leader {
   const std::unique_ptr<Components> parts_;
   std::deque<Event> events_;  // taken from the inbox, and not served yet
   int64_t next_periodic_ns_ = 0;
-  size_t next_tick_ = 0;   // not 0: the budget interrupted the ticks
-  int64_t commit_ns_ = 0;  // of the latest round that left messages in the fair queue
+  size_t next_tick_ = 0;       // not 0: the budget interrupted the ticks
+  int64_t commit_ns_ = 0;      // of the latest round that left messages in the fair queue
+  int64_t background_ns_ = 0;  // what the last round took after it had served its messages
+  int64_t quiet_from_ns_ = 0;  // unless another request of a client comes
   bool halted_ = false;
 };
 

@@ -9,8 +9,6 @@
 namespace cairn::master {
 namespace {
 
-constexpr size_t kRebalancePage = 64;
-
 BalanceChunk ChunkOf(ChunkId chunk, uint64_t bytes, const proto::ChunkRecord& record,
                      const proto::Policy& policy, const ServerRegistry& servers) {
   BalanceChunk out{.chunk = chunk, .bytes = bytes, .members = {}, .may_take = {}};
@@ -34,34 +32,31 @@ BalanceChunk ChunkOf(ChunkId chunk, uint64_t bytes, const proto::ChunkRecord& re
 }  // namespace
 
 ChunkId MoveFinder::Peek(ServerId source) {
-  List& list = lists_[source];
-  if (list.page.empty()) {
-    for (const ChunkId stored : ChunksOfServer(reader_, source, list.read_through, kRebalancePage)) {
-      list.page.push_back(WholeChunkOf(stored));
-      list.read_through = stored;
-    }
-  }
-  return list.page.empty() ? ChunkId{} : list.page.front();
+  return WholeChunkOf(lists_.try_emplace(source, source).first->second.Peek(reader_));
 }
 
-std::optional<MoveFinder::Candidate> MoveFinder::Examine(ChunkId chunk, ServerId source,
-                                                         const BalanceScope& scope,
-                                                         BalanceModel* model) const {
+std::optional<MoveFinder::Candidate> MoveFinder::Examine(ChunkId chunk, const BalanceScope& scope) const {
   auto record = ChunkRecordOf(reader_, chunk);
-  if (!record) return std::nullopt;
+  if (!record || record->state() == proto::CHUNK_DELETING) return std::nullopt;
   const auto policy = PolicyOfChunk(reader_, *record);
   if (!policy.ok()) return std::nullopt;
   MoveGroup group = GroupLedBy(reader_, chunk, *record, *policy);
   if (group.chunks.empty()) return std::nullopt;
+  Candidate found{.group = std::move(group)};
   if (!scope.Covers(reader_, *record, *policy)) {
-    model->Stays(source, MoveObstacle::kOutOfScope);
-  } else if (record->state() != proto::CHUNK_SEALED || !group.sealed) {
-    model->Stays(source, MoveObstacle::kNotSealed);
-  } else if (record->length() > 0) {
-    BalanceChunk balanced = ChunkOf(chunk, group.bytes, *record, *policy, servers_);
-    return Candidate{std::move(group), std::move(balanced), *std::move(record)};
+    found.obstacle = MoveObstacle::kOutOfScope;
+    found.on_compared_disks = policy->storage_class().empty();
+  } else if (scope.LeavesOut(*policy)) {
+    found.obstacle = MoveObstacle::kOwnClass;
+  } else if (record->state() != proto::CHUNK_SEALED || !found.group.sealed) {
+    found.obstacle = MoveObstacle::kNotSealed;
+  } else if (found.group.bytes == 0) {
+    return std::nullopt;
+  } else {
+    found.chunk = ChunkOf(chunk, found.group.bytes, *record, *policy, servers_);
   }
-  return std::nullopt;
+  found.record = *std::move(record);
+  return found;
 }
 
 }  // namespace cairn::master

@@ -5,6 +5,7 @@
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/replica_sets.h"
 
 namespace cairn::master {
 namespace {
@@ -15,7 +16,7 @@ constexpr std::string_view kFamilyMovePrefix = "moving-family/";  // family:8 ->
 
 MoveGroup GroupLedBy(const MetaReader& reader, ChunkId chunk, const proto::ChunkRecord& record,
                      const proto::Policy& policy) {
-  MoveGroup group{.chunks = {chunk}, .bytes = BytesPerMember(record)};
+  MoveGroup group{.chunks = {chunk}, .bytes = StoredBytesPerMember(record)};
   for (const ChunkId relative : ChunksOfFamily(reader, record.lineage().family())) {
     const auto other = relative == chunk ? std::nullopt : LoadChunk(reader, relative);
     if (!other || !std::is_permutation(other->members().begin(), other->members().end(),

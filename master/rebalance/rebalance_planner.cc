@@ -1,6 +1,7 @@
 #include "master/rebalance/rebalance_planner.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "master/placement/copysets.h"
@@ -13,6 +14,7 @@ constexpr double kQuietBusy = 300, kBusy = 900;
 constexpr double kQuietSlowdown = 2, kSlowdown = 6;
 constexpr double kLeastShare = 0.1;
 constexpr double kBurstSeconds = 1.0;
+constexpr uint64_t kLooksBeyondSample = 100'000;
 
 double ShareAt(double value, double quiet, double most) {
   return 1 - std::clamp((value - quiet) / (most - quiet), 0.0, 1.0) * (1 - kLeastShare);
@@ -20,7 +22,8 @@ double ShareAt(double value, double quiet, double most) {
 
 const char* ObstacleText(MoveObstacle obstacle) {
   switch (obstacle) {
-    case MoveObstacle::kOutOfScope: return "are outside the scope; widen it";
+    case MoveObstacle::kOutOfScope: return "are outside the scope, or not of the storage class that is being evened out";
+    case MoveObstacle::kOwnClass: return "are evened out only among the disks of their storage class";
     case MoveObstacle::kNotSealed: return "are in use; try again later";
     case MoveObstacle::kHasCopy: return "already have a copy on every emptier server; add a server";
     case MoveObstacle::kFailureDomain: return "would get two copies in one failure domain; add space to its domain";
@@ -41,12 +44,45 @@ BalanceModel::BalanceModel(const std::vector<BalanceServer>& servers, double thr
     : threshold_(threshold_percent / 100) {
   for (const BalanceServer& server : servers) {
     const ServerId id = server.place.server;
-    places_[id] = server.place;
     if (!TakesPart(server)) continue;
-    use_[id] = {.capacity = server.capacity_bytes, .before = server.used_bytes, .used = server.used_bytes, .disks = server.disks};
-    capacity_ += server.capacity_bytes;
-    total_ += server.used_bytes;
+    use_[id] = {.used = server.used_bytes - std::min(server.used_bytes, server.leaving_bytes) + server.arriving_bytes, .disks = server.disks};
   }
+  Update(servers);
+}
+
+void BalanceModel::Update(const std::vector<BalanceServer>& servers) {
+  capacity_ = total_ = 0;
+  for (const BalanceServer& server : servers) {
+    places_[server.place.server] = server.place;
+    if (!TakesPart(server)) continue;
+    Use& use = use_.at(server.place.server);
+    use.capacity = server.capacity_bytes;
+    use.before = server.used_bytes;
+    use.used = std::clamp(use.used, use.before - std::min(use.before, server.leaving_bytes), use.before + server.arriving_bytes);
+    capacity_ += use.capacity;
+    total_ += use.used;
+  }
+  UpdateGoals();
+}
+
+void BalanceModel::SetGoals(const std::map<ServerId, BalanceGoal>& goals) {
+  surveyed_ = true;
+  for (auto& [id, use] : use_) use.goal = goals.at(id);
+  UpdateGoals();
+}
+
+void BalanceModel::UpdateGoals() {
+  std::map<size_t, std::pair<double, double>> pools;  // bytes and capacity
+  for (const auto& [id, use] : use_) {
+    pools[use.goal.pool].first += static_cast<double>(use.used) + use.goal.gain_bytes;
+    pools[use.goal.pool].second += static_cast<double>(use.capacity);
+  }
+  for (auto& [id, use] : use_)
+    use.goal_ratio = pools.size() == 1 ? Mean() : std::max(0.0, pools[use.goal.pool].first / pools[use.goal.pool].second);
+}
+
+bool BalanceModel::AtGoals() const {
+  return std::ranges::all_of(use_, [this](const auto& entry) { return std::abs(OverGoal(entry.first)) <= threshold_; });
 }
 
 double BalanceModel::Ratio(ServerId server) const {
@@ -64,10 +100,22 @@ bool BalanceModel::Balanced() const {
 
 std::optional<ServerId> BalanceModel::Source() const {
   if (Balanced()) return std::nullopt;
-  std::optional<ServerId> fullest;
+  std::vector<ServerId> lacking;
   for (const auto& [id, use] : use_) {
-    if (exhausted_.contains(id) || Ratio(id) <= Mean()) continue;
-    if (!fullest || Ratio(id) > Ratio(*fullest)) fullest = id;
+    if (OverGoal(id) < -threshold_) lacking.push_back(id);
+  }
+  std::optional<ServerId> fullest;
+  std::pair<bool, double> highest;
+  for (const auto& [id, use] : use_) {
+    if (exhausted_.contains(id)) continue;
+    const auto feeds = [this, source = id](ServerId target) { return use_.at(source).goal.reach.contains(target) && Ratio(source) > Ratio(target); };
+    const bool needed = OverGoal(id) > threshold_ || (OverGoal(id) >= -threshold_ && std::ranges::any_of(lacking, feeds));
+    // The others above the mean are searched for chunks that the sample has missed.
+    if (!needed && (Ratio(id) <= Mean() || (surveyed_ && use.stayed >= kLooksBeyondSample))) continue;
+    if (const std::pair rank(needed, OverGoal(id)); !fullest || rank > highest) {
+      fullest = id;
+      highest = rank;
+    }
   }
   return fullest;
 }
@@ -123,14 +171,36 @@ MoveObstacle BalanceModel::Obstacle(ServerId source, ServerId target, const Bala
   // Its free space is that of the beginning.
   if (place.full || place.free_bytes < chunk.bytes + use.used - std::min(use.used, use.before)) return MoveObstacle::kNoSpace;
   if (chunk.scatter_width > 0 && copyset != target) return MoveObstacle::kCopyset;
-  // Neither needs it: while a new server fills, the others would pass around the chunks that it has already.
-  if (Ratio(source) <= Mean() + threshold_ && Ratio(target) >= Mean()) return MoveObstacle::kTooLarge;
+  return Improves(source, target, chunk.bytes) ? MoveObstacle::kNone : MoveObstacle::kTooLarge;
+}
+
+bool BalanceModel::Improves(ServerId source, ServerId target, uint64_t bytes) const {
+  const Use& use = use_.at(target);
   // Only forward: after the move the target is still no fuller than the source is then.
   const Use& from = use_.at(source);
-  const double target_after = static_cast<double>(use.used + chunk.bytes) / static_cast<double>(use.capacity);
+  const double target_after = static_cast<double>(use.used + bytes) / static_cast<double>(use.capacity);
   const double source_after =
-      static_cast<double>(from.used - std::min(from.used, chunk.bytes)) / static_cast<double>(from.capacity);
-  return target_after > source_after || target_after > Mean() + threshold_ ? MoveObstacle::kTooLarge : MoveObstacle::kNone;
+      static_cast<double>(from.used - std::min(from.used, bytes)) / static_cast<double>(from.capacity);
+  if (target_after > source_after) return false;
+  // One of them must need it: while a new server fills, the others would else pass around the chunks that it has already.
+  const auto toward = [&](double source_goal, double target_goal) {
+    return (Ratio(source) > source_goal + threshold_ || Ratio(target) < target_goal - threshold_) && target_after <= target_goal + threshold_;
+  };
+  return toward(from.goal_ratio, use.goal_ratio) || (!from.goal.reach.contains(target) && use.goal.pool < from.goal.pool && toward(Mean(), Mean()));
+}
+
+std::vector<ServerId> BalanceModel::Reach(ServerId source, const BalanceChunk& chunk) const {
+  const std::optional<ServerId> copyset = chunk.scatter_width > 0 ? CopysetTarget(source, chunk) : std::nullopt;
+  std::vector<ServerId> reach;
+  for (const auto& [id, use] : use_) {
+    if (id != source && Obstacle(source, id, chunk, copyset) >= MoveObstacle::kTooLarge) reach.push_back(id);
+  }
+  return reach;
+}
+
+void BalanceModel::Stays(ServerId source, MoveObstacle why) {
+  ++obstacles_[source][why];
+  ++use_.at(source).stayed;
 }
 
 std::optional<ServerId> BalanceModel::Target(ServerId source, const BalanceChunk& chunk) {
@@ -142,7 +212,13 @@ std::optional<ServerId> BalanceModel::Target(ServerId source, const BalanceChunk
   for (const auto& [id, use] : use_) {
     const MoveObstacle obstacle = Obstacle(source, id, chunk, copyset);
     if (Ratio(id) < Mean()) last = std::max(last, obstacle);
-    if (obstacle == MoveObstacle::kNone && (!best || Ratio(id) < Ratio(*best))) best = id;
+    if (obstacle == MoveObstacle::kNone && (!best || OverGoal(id) < OverGoal(*best))) best = id;
+  }
+  // Other chunks of the source can go to a server that needs them more. This one might come back to where it was just taken from.
+  const auto needier = [&](ServerId other) { return OverGoal(other) < OverGoal(*best) - threshold_ / 2 && Improves(source, other, chunk.bytes); };
+  if (best && OverGoal(*best) >= -threshold_ && std::ranges::any_of(use_.at(source).goal.reach, needier)) {
+    best.reset();
+    last = MoveObstacle::kHasCopy;
   }
   if (!best) Stays(source, last);
   return best;
@@ -153,30 +229,29 @@ void BalanceModel::Move(ServerId source, ServerId target, uint64_t bytes, uint64
   Use& to = use_.at(target);
   from.used -= std::min(from.used, bytes * times);
   to.used += bytes * times;
+  from.goal.gain_bytes += static_cast<double>(bytes * times);
+  to.goal.gain_bytes -= static_cast<double>(bytes * times);
+  from.stayed = 0;
   from.moves_out += times;
   to.moves_in += times;
-}
-
-bool BalanceModel::RetryBusy() {
-  if (Balanced() || std::ranges::none_of(obstacles_, [](const auto& entry) { return entry.second.contains(MoveObstacle::kBusy); })) return false;
-  exhausted_.clear();
-  obstacles_.clear();
-  return true;
 }
 
 uint64_t BalanceModel::BytesToBalance() const {
   double excess = 0;
   double lack = 0;
   for (const auto& [id, use] : use_) {
-    excess += std::max(0.0, Ratio(id) - Mean() - threshold_) * static_cast<double>(use.capacity);
-    lack += std::max(0.0, Mean() - threshold_ - Ratio(id)) * static_cast<double>(use.capacity);
+    excess += std::max(0.0, OverGoal(id) - threshold_) * static_cast<double>(use.capacity);
+    lack += std::max(0.0, -OverGoal(id) - threshold_) * static_cast<double>(use.capacity);
   }
   return static_cast<uint64_t>(std::max(excess, lack));
 }
 
 void BalanceModel::Undo(ServerId source, ServerId target, uint64_t bytes) {
+  if (!use_.contains(source) || !use_.contains(target)) return;
   Use& from = use_.at(source);
   Use& to = use_.at(target);
+  from.goal.gain_bytes -= static_cast<double>(bytes);
+  to.goal.gain_bytes += static_cast<double>(bytes);
   from.used += bytes;
   to.used -= std::min(to.used, bytes);
   --from.moves_out;

@@ -9,6 +9,7 @@
 //
 // Balanced means: no server is more than `threshold` percent of its capacity above or below what it would hold if all were
 // equally full. Every move brings that closer (the target stays emptier than the source was), so there is an end.
+// Where chunks cannot go everywhere, servers have goals of their own (goal_survey.h), and moves bring them within the threshold of those.
 //
 // Thread-safety: none; one owner.
 #pragma once
@@ -32,6 +33,15 @@ struct BalanceServer {
   uint64_t used_bytes = 0;
   bool in_scope = true;  // false: neither gives nor takes, but is known where its copies are in the way
   size_t disks = 0;
+  // Of moves that used_bytes may or may not reflect.
+  uint64_t arriving_bytes = 0;
+  uint64_t leaving_bytes = 0;
+};
+
+struct BalanceGoal {
+  size_t pool = 0;           // servers of one pool end equally full; higher pools end fuller
+  double gain_bytes = 0;     // what the server still gets; negative: gives
+  std::set<ServerId> reach;  // where its chunks may go
 };
 
 struct BalanceChunk {
@@ -49,7 +59,7 @@ struct BalanceChunk {
 
 // Why a copy stays where it is, in the order of the checks.
 enum class MoveObstacle : uint8_t {
-  kOutOfScope, kNotSealed, kHasCopy, kFailureDomain, kLessSpread, kStorageClass, kNoSpace, kCopyset, kTooLarge, kBusy, kNone
+  kOutOfScope, kOwnClass, kNotSealed, kHasCopy, kFailureDomain, kLessSpread, kStorageClass, kNoSpace, kCopyset, kTooLarge, kBusy, kNone
 };
 
 class BalanceModel {
@@ -61,9 +71,20 @@ class BalanceModel {
     uint64_t moves_out = 0;
     uint64_t moves_in = 0;
     size_t disks = 0;
+    BalanceGoal goal;
+    double goal_ratio = 0;
+    uint64_t stayed = 0;  // chunks since the last that moved
   };
 
   BalanceModel(const std::vector<BalanceServer>& servers, double threshold_percent);
+
+  // Corrects the model as far as the reports contradict it. Precondition: SameServers.
+  void Update(const std::vector<BalanceServer>& servers);
+  // Until then, every goal is the mean.
+  void SetGoals(const std::map<ServerId, BalanceGoal>& goals);
+  void set_threshold_percent(double percent) { threshold_ = percent / 100; }
+  // The servers that may have the copy, however full they are.
+  std::vector<ServerId> Reach(ServerId source, const BalanceChunk& chunk) const;
 
   // The fullest server from which something should go; nullopt: balanced, or nothing more can be done.
   std::optional<ServerId> Source() const;
@@ -72,16 +93,14 @@ class BalanceModel {
   // Where a copy on `source` should go: the emptiest server that is in nobody's way. nullopt: this chunk stays.
   std::optional<ServerId> Target(ServerId source, const BalanceChunk& chunk);
   // Counts a chunk that the caller leaves on `source`, for LimitedBy. Target counts its own.
-  void Stays(ServerId source, MoveObstacle why) { ++obstacles_[source][why]; }
+  void Stays(ServerId source, MoveObstacle why);
   void Move(ServerId source, ServerId target, uint64_t bytes, uint64_t times = 1);
   // The move did not take place.
   void Undo(ServerId source, ServerId target, uint64_t bytes);
 
-  // If chunks stayed only because they were busy, forgets what was exhausted and why, and returns true.
-  bool RetryBusy();
-
   bool Balanced() const;
-  // The least that must move until it is.
+  bool AtGoals() const;
+  // The least that must move until it is at its goals.
   uint64_t BytesToBalance() const;
   // Fullest minus emptiest, percent of capacity.
   double SpreadPercent() const;
@@ -97,6 +116,8 @@ class BalanceModel {
 
  private:
   double Ratio(ServerId server) const;
+  double OverGoal(ServerId server) const { return Ratio(server) - use_.at(server).goal_ratio; }
+  void UpdateGoals();
   double Mean() const { return capacity_ == 0 ? 0 : static_cast<double>(total_) / static_cast<double>(capacity_); }
 
   // Whether a copy may go there from `source` as far as the places of the others are concerned: never into one failure domain with one of
@@ -104,9 +125,12 @@ class BalanceModel {
   MoveObstacle Apart(const PlacementServer& target, ServerId source, const BalanceChunk& chunk) const;
   // `copyset`: the result of CopysetTarget.
   MoveObstacle Obstacle(ServerId source, ServerId target, const BalanceChunk& chunk, std::optional<ServerId> copyset) const;
+  // Whether the move brings the two closer to where they should be, without passing it.
+  bool Improves(ServerId source, ServerId target, uint64_t bytes) const;
   std::optional<ServerId> CopysetTarget(ServerId source, const BalanceChunk& chunk) const;
 
-  const double threshold_;
+  double threshold_;
+  bool surveyed_ = false;
   std::map<ServerId, PlacementServer> places_;  // all servers
   std::map<ServerId, Use> use_;                 // those that take part
   // By scatter width, replicas, domain and servers of the class; made when they are first asked for.

@@ -15,5 +15,8 @@ proto::RebalancePlan PlanRebalance(const MetaReader& reader, const ServerRegistr
                                    const BalanceScope& scope, double threshold_percent,
                                    uint64_t bytes_per_second, const CopySpeed& speed,
                                    uint64_t exact_moves = 20'000);
+// Only the servers and their targets, from a sample.
+proto::RebalancePlan PlanTargets(const MetaReader& reader, const ServerRegistry& servers,
+                                 const BalanceScope& scope);
 
 }  // namespace cairn::master

@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "master/servers/server_selection.h"
+#include "master/servers/spare_room.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 
@@ -44,6 +45,21 @@ std::vector<DiskFill> BalanceScope::Fills(const ServerInfo& server) const {
   return fills;
 }
 
+std::vector<BalanceScope> BalanceScope::Parts(const MetaReader& reader, const ServerRegistry& servers) const {
+  const PolicyTraits traits = TraitsOfPolicies(reader);
+  std::vector<BalanceScope> parts;
+  BalanceScope rest = *this;
+  for (const std::string& tag : traits.storage_classes) {
+    const auto mixes = [&](const auto& each) { return each.second.mixed && each.second.in_class(tag); };
+    if (!storage_class().empty() || std::ranges::none_of(servers.all(), mixes)) continue;
+    parts.emplace_back(scope_).scope_.set_storage_class(tag);
+    rest.own_classes_.insert(tag);
+  }
+  parts.push_back(std::move(rest));
+  for (BalanceScope& part : parts) part.keeps_trash_ = traits.keeps_trash;
+  return parts;
+}
+
 std::vector<BalanceServer> BalanceScope::Servers(const ServerRegistry& servers) const {
   std::set<ServerId> chosen;
   // A rack that became empty meanwhile leaves the others.
@@ -51,9 +67,11 @@ std::vector<BalanceServer> BalanceScope::Servers(const ServerRegistry& servers) 
   std::vector<BalanceServer> out;
   for (const PlacementServer& place : servers.ForPlacement(scope_.storage_class())) {
     BalanceServer one{.place = place, .in_scope = !limits_servers() || chosen.contains(place.server)};
+    one.place.free_bytes = RoomOfServer(*servers.Find(place.server), storage_class(), keeps_trash_);
     for (const proto::DiskInfo& disk : Disks(*servers.Find(place.server))) {
-      one.capacity_bytes += CapacityOf(disk);
       one.used_bytes += disk.used_bytes();
+      if (disk.draining()) continue;
+      one.capacity_bytes += CapacityOf(disk);
       ++one.disks;
     }
     out.push_back(std::move(one));

@@ -31,6 +31,12 @@ class BalanceScope {
   // kNotFound: a server, rack, zone or directory that is not there. kFailedPrecondition: fewer than two servers could take part; says
   // what keeps each of the others away.
   Status Check(const MetaReader& reader, const ServerRegistry& servers) const;
+  // What is evened out in turn: each class that some server has beside other disks, then the rest.
+  std::vector<BalanceScope> Parts(const MetaReader& reader, const ServerRegistry& servers) const;
+  const std::string& storage_class() const { return scope_.storage_class(); }
+  bool limits_files() const { return scope_.inode() != 0; }
+  // Whether an earlier part has dealt with its chunks.
+  bool LeavesOut(const proto::Policy& policy) const { return own_classes_.contains(policy.storage_class()); }
   // All servers, with their use as the scope counts it.
   std::vector<BalanceServer> Servers(const ServerRegistry& servers) const;
   // Those of its disks that count there.
@@ -48,6 +54,8 @@ class BalanceScope {
   }
 
   proto::RebalanceScope scope_;
+  std::set<std::string> own_classes_;
+  bool keeps_trash_ = false;
 };
 
 }  // namespace cairn::master

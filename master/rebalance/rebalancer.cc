@@ -23,6 +23,7 @@ constexpr int64_t kFutilePeriodNanos = 3600 * kNanosPerSecond;
 constexpr int64_t kSavePeriodNanos = 5 * kNanosPerSecond;
 constexpr size_t kLooksPerStep = 128;
 constexpr int kMostFamilyRetries = 10;
+constexpr int64_t kSurveySliceNanos = 2 * kNanosPerMilli;
 constexpr int64_t kSearchPauseNanos = 10 * kNanosPerMilli;  // after a step that found little to move
 
 std::string Percent(double value) {
@@ -108,7 +109,7 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
   record.set_planned_bytes(planned_bytes);
   meter_ = {};
   disks_ = {};
-  model_.reset();
+  loop_.reset();
   Save();
   const std::string limit = Scope().Text(deps_.meta);
   deps_.events.Add(Severity::kInfo, "rebalance.started",
@@ -126,8 +127,7 @@ void Rebalancer::Finish(const std::string& how, const std::string& by) {
                    how + ": " + std::to_string(record.moved_chunks()) + " chunks moved (" +
                        std::to_string(record.moved_bytes() >> 20) + " MiB)",
                    {.by = by});
-  model_.reset();
-  ++round_;
+  loop_.reset();
   next_automatic_ns_ = deps_.time.now() + kAutomaticPeriodNanos;
 }
 
@@ -155,7 +155,7 @@ Status Rebalancer::Change(const proto::RebalanceRequest& request, uint64_t plann
     case proto::REBALANCE_RESUME:
       if (record.state() != "paused") return {StatusCode::kFailedPrecondition, "rebalancing is not paused"};
       record.set_state(record.has_started() ? "running" : "idle");
-      model_.reset();
+      loop_.reset();
       break;
     case proto::REBALANCE_CANCEL:
       if (record.state() == "idle") return {StatusCode::kFailedPrecondition, "no rebalancing runs"};
@@ -233,6 +233,7 @@ void Rebalancer::Tick() {
   next_ns_ = deps_.time.now() + kRebalancePeriodNanos;
   if (deps_.repair.settled() && !std::exchange(resumed_, true)) ResumeFamilies();
   disks_ = {};
+  ledger_.Expire(deps_.servers);
   if (!followers_.empty()) StartMovesAt(deps_.time.now());
   proto::RebalanceRecord& record = Record();
   if (dirty_ && deps_.time.now() >= next_save_ns_) Save();
@@ -247,7 +248,7 @@ void Rebalancer::Tick() {
 void Rebalancer::ResumeFamilies() {
   for (const FamilyMove& move : FamilyMoves(deps_.meta)) {
     family_moves_[move.family] = move.chunks.size();
-    for (const ChunkId chunk : move.chunks) followers_.push_back({chunk, move.from, move.to, 0, round_, move.family});
+    for (const ChunkId chunk : move.chunks) followers_.push_back({chunk, move.from, move.to, 0, move.family});
   }
 }
 
@@ -273,7 +274,7 @@ void Rebalancer::OnHeartbeat(const ServerInfo& server, proto::HeartbeatReply* re
 }
 
 std::string Rebalancer::LimitedBy() const {
-  std::string limit = model_->LimitedBy();
+  std::string limit = loop_->limited_by();
   for (const auto& [server, bytes] : disks_.by_server) {
     if (limit.empty() && bytes != 0) limit = "the chunks on the fuller disks of " + ToString(server) + " are in use, or larger than the difference that is left";
   }
@@ -286,8 +287,8 @@ void Rebalancer::ConsiderAutomatic() {
   if (!Hindered().empty()) return;
   const double threshold = AutomaticThreshold(Record());
   const std::vector<BalanceServer> servers = BalanceScope().Servers(deps_.servers);
-  const BalanceModel model(servers, threshold);
-  if (model.Balanced() && DiskWorkOf(BalanceScope(), deps_.servers, threshold).bytes == 0) return;
+  const auto even = [&](const BalanceScope& part) { return BalanceModel(part.Servers(deps_.servers), threshold).Balanced(); };
+  if (std::ranges::all_of(BalanceScope().Parts(deps_.meta, deps_.servers), even) && DiskWorkOf(BalanceScope(), deps_.servers, threshold).bytes == 0) return;
   // Servers of unequal size whose chunks may go nowhere else stay uneven: once an hour is enough to find that out again.
   if (deps_.time.now() < futile_until_ns_ && futile_ && futile_->SameServers(servers)) return;
   // To half of what starts it, so that it does not start again with the next file.
@@ -324,22 +325,15 @@ void Rebalancer::Run() {
     yielding_ = std::move(hindrance);
     return;
   }
-  const std::vector<BalanceServer> servers = Scope().Servers(deps_.servers);
-  if (!model_ || !model_->SameServers(servers)) {
-    model_.emplace(servers, Record().threshold_percent());
-    finder_.Rewind();
-    ++round_;
-  }
+  if (!loop_) loop_.emplace(deps_.meta, deps_.servers, ledger_, Scope(), Record().threshold_percent());
+  loop_->Update(deps_.time.now(), running_ == 0 && family_moves_.empty() && ledger_.all_reported());
   disks_ = DiskWorkOf(Scope(), deps_.servers, Record().threshold_percent());
   StartMoves();
-  if (running_ == 0 && family_moves_.empty() && !model_->Source()) {
-    // A chunk that has to leave two servers was busy with its first move when the second came up.
-    if (std::exchange(moved_in_pass_, false) && model_->RetryBusy()) return finder_.Rewind();
-    if (BalancingDisks() != 0) return;
+  if (loop_->model() == nullptr && BalancingDisks() == 0) {
     const std::string limit = LimitedBy();
     futile_.reset();
     if (!limit.empty() && !Record().by_hand() && Record().moved_chunks() == 0) {
-      futile_.emplace(*model_);
+      futile_.emplace(Scope().Servers(deps_.servers), 0);
       futile_until_ns_ = deps_.time.now() + kFutilePeriodNanos;
     }
     Finish(limit.empty() ? "balanced" : "as even as it gets, because " + limit);
@@ -367,15 +361,16 @@ void Rebalancer::EndMove(const Move& move, bool moved) {
     family_moves_.erase(move.family);
     deps_.pipeline.Write([&](MetaTxn* txn) { DropFamilyMove(txn, move.family); });
   }
+  ledger_.End(move.from, move.to, move.bytes, deps_.time.now());
   if (moved) {
     // At the end of the round, so that the slots of a whole batch form a batch again. Failures wait for the next tick.
     StartMovesAt(deps_.time.now());
-    moved_in_pass_ = true;
+    if (loop_) loop_->OnMoved();
     Record().set_moved_chunks(Record().moved_chunks() + 1);
     Record().set_moved_bytes(Record().moved_bytes() + move.bytes);
     dirty_ = true;
-  } else if (move.round == round_ && model_ && move.bytes != 0) {
-    model_->Undo(move.from, move.to, move.bytes);
+  } else if (loop_ && loop_->model() != nullptr && move.bytes != 0) {
+    loop_->model()->Undo(move.from, move.to, move.bytes);
   }
 }
 
@@ -388,11 +383,13 @@ void Rebalancer::StartMovesAt(int64_t when_ns) {
 }
 
 void Rebalancer::StartMoves() {
-  const bool may_move = Record().state() == "running" && model_ && Hindered().empty();
-  const BalanceScope scope = Scope();
+  const bool may_move = Record().state() == "running" && loop_ && loop_->model() != nullptr && Hindered().empty();
+  for (const int64_t until_ns = deps_.time.clock().NowNanos() + kSurveySliceNanos; may_move && followers_.empty() && loop_->Survey();) {
+    if (deps_.timers.RoundIsSpent() || deps_.time.clock().NowNanos() >= until_ns) return StartMovesAt(until_ns + kSurveySliceNanos);
+  }
   const size_t before = running_;
   for (size_t looks = 0; looks < kLooksPerStep; ++looks) {
-    if (!(followers_.empty() ? may_move && TryNextChunk(scope) : TryNextFollower())) return;
+    if (!(followers_.empty() ? may_move && !loop_->Survey() && TryNextChunk() : TryNextFollower())) return;
     if (deps_.timers.RoundIsSpent()) break;
   }
   StartMovesAt(deps_.time.now() + (running_ > before + kLooksPerStep / 8 ? kNanosPerMilli : kSearchPauseNanos));
@@ -414,38 +411,43 @@ bool Rebalancer::TryNextFollower() {
   return true;
 }
 
-bool Rebalancer::TryNextChunk(const BalanceScope& scope) {
+bool Rebalancer::TryNextChunk() {
+  BalanceModel& model = *loop_->model();
+  MoveFinder& finder = loop_->finder();
   const bool limited = Record().bytes_per_second() != 0;
-  const auto source = model_->Source();
+  const auto source = model.Source();
   if (!source || (limited && !governor_.MayStart())) return false;
-  const ChunkId chunk = finder_.Peek(*source);
+  const ChunkId chunk = finder.Peek(*source);
   if (!chunk) {
-    model_->Exhausted(*source);
+    model.Exhausted(*source);
     return true;
   }
-  const auto found = finder_.Examine(chunk, *source, scope, &*model_);
-  if (found && family_moves_.contains(found->record.lineage().family())) {
-    model_->Stays(*source, MoveObstacle::kBusy);
-  } else if (const auto target = found ? model_->Target(*source, found->chunk) : std::nullopt) {
+  const auto found = finder.Examine(chunk, loop_->part());
+  if (found && found->obstacle != MoveObstacle::kNone) {
+    model.Stays(*source, found->obstacle);
+  } else if (found && family_moves_.contains(found->record.lineage().family())) {
+    model.Stays(*source, MoveObstacle::kBusy);
+  } else if (const auto target = found ? model.Target(*source, found->chunk) : std::nullopt) {
     const MoveGroup& group = found->group;
     const ServerInfo& taker = *deps_.servers.Find(*target);
     if (!taker.up || taker.mode != proto::SERVER_IN_SERVICE) return false;  // the next tick makes a new model
     const uint64_t family = group.chunks.size() > 1 ? found->record.lineage().family() : 0;
-    const auto started = StartMove({group.chunks.front(), *source, *target, group.bytes, round_, family});
+    const auto started = StartMove({group.chunks.front(), *source, *target, group.bytes, family});
     if (started == RepairManager::MoveStart::kNoPlace) return false;  // the same chunk again when a place is free
     if (started == RepairManager::MoveStart::kNotNow) {
-      model_->Stays(*source, MoveObstacle::kBusy);
+      model.Stays(*source, MoveObstacle::kBusy);
     } else {
       if (family != 0) {
         family_moves_[family] = group.chunks.size();
         deps_.pipeline.Write([&](MetaTxn* txn) { SaveFamilyMove(txn, {family, *source, *target, group.chunks}); });
       }
-      for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target, 0, round_, family});
-      model_->Move(*source, *target, group.bytes);
+      for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target, 0, family});
+      model.Move(*source, *target, group.bytes);
+      ledger_.Begin(*source, *target, group.bytes);
       if (limited) governor_.Charge(group.bytes);
     }
   }
-  finder_.Pop(*source);
+  finder.Pop(*source);
   return true;
 }
 

@@ -1,8 +1,7 @@
 // Evens out how full the servers and their disks are, by a plan that an administrator applied or by itself when they drift apart.
 //
 // What is recorded is the goal (a threshold and a rate), not a list of moves: after a restart of the master the moves are found
-// anew from what is there. A round works on the use that the servers reported when it began plus what it moved since, because
-// the space of a copy that moved away comes back only later.
+// anew from what is there. A BalanceLoop says what to move; this starts the moves, at the pace that clients allow.
 //
 // Thread-safety: none; owned by the core thread.
 #pragma once
@@ -17,6 +16,7 @@
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/rebalance/balance_loop.h"
 #include "master/rebalance/disk_work.h"
 #include "master/rebalance/move_finder.h"
 #include "master/rebalance/rebalance_planner.h"
@@ -78,12 +78,11 @@ class Rebalancer {
   void StartMoves();
   void StartMovesAt(int64_t when_ns);
   // Looks at the fullest server's next chunk, and moves it if it should; false when nothing can be started now.
-  bool TryNextChunk(const BalanceScope& scope);
+  bool TryNextChunk();
   struct Move {
     ChunkId chunk;
     ServerId from, to;
     uint64_t bytes = 0;   // of its whole group, with the first move
-    uint64_t round = 0;
     uint64_t family = 0;  // zero: it moves alone
     int failures = 0;
   };
@@ -97,12 +96,11 @@ class Rebalancer {
 
   const Deps deps_;
   std::optional<proto::RebalanceRecord> record_;
-  std::optional<BalanceModel> model_;
+  MoveLedger ledger_;
+  std::optional<BalanceLoop> loop_;
   DiskWork disks_;  // empty while it is hindered
   bool resumed_ = false;
   MoveGovernor governor_;
-  MoveFinder finder_{deps_.meta, deps_.servers};
-  bool moved_in_pass_ = false;  // since finder_ was rewound
   bool armed_ = false;          // a timer will call StartMoves
   JobMeter meter_;
   std::deque<Move> followers_;  // the rest of one MoveGroup
@@ -110,7 +108,6 @@ class Rebalancer {
   RepairManager::MovePace pace_;
   std::string yielding_;
   size_t running_ = 0;
-  uint64_t round_ = 0;  // answers of moves of an earlier round are only counted down
   int64_t next_ns_ = 0;
   int64_t next_automatic_ns_ = 0;
   // Of the last automatic balancing that found nothing to move.

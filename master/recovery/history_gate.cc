@@ -87,9 +87,11 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
   const bool known = server != nullptr && server->uuid == request.server_uuid();
   if (known && server->mode == proto::SERVER_REMOVED) return;
   const proto::HistoryMark& mark = request.history();
-  const auto sent = sent_.find(id);
-  const bool sent_here =
-      mark.run() == run_ && sent != sent_.end() && mark.log_index() <= sent->second.log_index;
+  // Until it gets a mark of its own, a new server shows that of the disks which it has adopted.
+  const auto covers = [&](const auto& sent) {
+    return (sent.first == id || !sent_.contains(id)) && mark.log_index() <= sent.second.log_index;
+  };
+  const bool sent_here = mark.run() == run_ && std::ranges::any_of(sent_, covers);
   if (!request.has_history() || sent_here || ContainsPastMark(writer_.reader(), mark) ||
       !rules_.Hold(ServiceRule::kHistoryIsWitnessed)) {
     if (heard_.empty()) first_heard_ns_ = now_ns;
@@ -98,6 +100,7 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
   }
   writer_.Write([&](MetaTxn* txn) { NoteForeignMark(txn, mark); });
   if (state_.exchange(State::kConflict) == State::kConflict) return;
+  const std::string witness = id ? ToString(id) : "the new chunkserver with --adopt";
   if (log_ == Log::kReplicated) {
     writer_.Put(Family::kMeta, kHistoryConflictKey, "");
     conflict_ = fmt::format(
@@ -106,7 +109,7 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
         "it does not contain. Nothing is served or erased. Stop all masters, find the newest store with "
         "`cairn-master --data DIR --show-position`, and run `cairn-master --data DIR --etcd ... "
         "--recover-etcd` on it",
-        ToString(id), MarkTime(mark), mark.log_index());
+        witness, MarkTime(mark), mark.log_index());
     return;
   }
   conflict_ = fmt::format(
@@ -117,7 +120,7 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
       "directory. If that is lost, run `cairn-master --data DIR --accept-rollback` and start again. If this "
       "is the "
       "right master and {0} was connected to a copy, stop {0}, restart the master and remove {0}",
-      ToString(id), MarkTime(mark), mark.log_index());
+      witness, MarkTime(mark), mark.log_index());
 }
 
 bool HistoryGate::Admit(Event& event, int64_t now_ns) {

@@ -52,6 +52,9 @@ std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRec
     if (!procedure->Undecided()) return std::nullopt;
     return ChunkLoss{up == 0 ? LossKind::kNoCopy : LossKind::kUndecided, procedure->WaitReason()};
   }
+  // Its writer may be a silent client, for which no recovery begins.
+  if (facts.open && std::ranges::all_of(facts.members, &MemberFacts::removed))
+    return ChunkLoss{LossKind::kNoCopy, "all its servers were removed while it was being written"};
   if (facts.open || facts.recovering) return std::nullopt;
 
   if (survival.readable()) {

@@ -14,7 +14,7 @@ struct CopySpeed {
 
   double small_chunks_per_second = 2000;
   double idle_disk_bytes_per_second = 100e6;
-  double busy_disk_bytes_per_second = 30e6;  // beside clients
+  double busy_disk_bytes_per_second = 50e6;  // beside clients
   uint32_t disks_per_server = UINT32_MAX;    // that can receive at once, under explicit limits
   uint32_t disks_per_cluster = UINT32_MAX;
 };

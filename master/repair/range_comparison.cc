@@ -60,7 +60,7 @@ void RangeComparison::Start(ServerId server) {
   pass.number = ++last_pass_;
   pass.started_ns = deps_.time.now();
   pass.first_new = hooks_.next_chunk();
-  Schedule(server);
+  ReadRange(server, pass);
 }
 
 void RangeComparison::Stop(ServerId server) {
@@ -70,6 +70,12 @@ void RangeComparison::Stop(ServerId server) {
 
 void RangeComparison::Tick() {
   for (auto& [server, pass] : passes_) {
+    // Not only in its turn: that may wait for repair, or for a starved master, while its replicas count as
+    // down.
+    const bool answers = pass.ranges != 0 || (pass.answer && pass.answer->answered);
+    if (answers && deps_.time.now() - pass.started_ns >= kUsableAfterNanos &&
+        !std::exchange(pass.usable, true))
+      hooks_.usable(server);
     if (!pass.resume_ns || deps_.time.now() < *pass.resume_ns) continue;
     pass.resume_ns.reset();
     Schedule(server);

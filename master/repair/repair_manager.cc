@@ -1,18 +1,15 @@
 #include "master/repair/repair_manager.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "common/log.h"
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/delete_procedure.h"
-#include "master/chunks/forgotten_writes.h"
 #include "master/chunks/reconfigurations.h"
 #include "master/chunks/reconfigure_op.h"
 #include "master/chunks/recover_op.h"
 #include "master/repair/chunk_policy.h"
-#include "master/repair/copy_slots.h"
 #include "master/repair/power_loss.h"
 #include "master/repair/replica_audit.h"
 #include "master/repair/stripes.h"
@@ -21,32 +18,22 @@
 #include "master/runtime/timers.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
-#include "master/servers/spare_room.h"
-#include "master/sessions/lease_broker.h"
-#include "master/sessions/lease_table.h"
+#include "master/servers/spread.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
 #include "master/state/queries.h"
+#include "master/state/records.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kWishRetryNanos = 10 * kNanosPerSecond;
-constexpr int64_t kWaitPerChunkNanos = kNanosPerMilli;  // no more than a thousand are looked at again in a second
 constexpr size_t kInterruptedPage = 1000;
 constexpr int64_t kInterruptedPauseNanos = 10 * kNanosPerMilli;
 constexpr size_t kDuePerPump = 64;
 constexpr size_t kTriesPerPump = 256;  // then clients have their turn
-constexpr uint32_t kMostSmallCopies = 2048;  // they cost the master's time, which does not grow with the disks
 constexpr uint32_t kOverloadedRepairs = 4;   // so that lasting overload does not stop repair
-
-bool Carries(const proto::ChunkRecord& record, ServerId server) {
-  return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
-         record.carriers().end();
-}
 
 struct Present {
   uint32_t away = 0;  // down, or up without having said what it has
@@ -63,23 +50,43 @@ Present CountServers(const ServerRegistry& servers) {
   return present;
 }
 
+// It lacks a copy for another reason than a server that is down.
+bool IsWeakened(const ChunkFacts& facts, const RepairPlan& plan) {
+  return plan.valid_copies + std::ranges::count(facts.members, ReplicaCondition::kDown, &MemberFacts::condition) < facts.replicas;
+}
+
+// True for every chunk that LossFinder would name.
+bool MayBeLost(const ChunkFacts& facts, const RepairPlan& plan, const proto::ChunkRecord& record) {
+  const bool needs_quorum = !IsCoded(record) && !facts.seal_is_last;
+  return facts.recovering || plan.valid_copies < (needs_quorum ? ReadQuorumOf(record) : MembersToRead(record));
+}
+
 }  // namespace
 
-RepairManager::RepairManager(const Deps& deps)
+RepairManager::RepairManager(const Deps& deps, const ChunkAssessor::Deps& assessor, const RepairSteps::Deps& steps,
+                             const RepairWriters::Deps& writers)
     : deps_(deps),
-      queue_(deps_.options.repair_queue_capacity),
-      limits_(ServerCopySlots(deps_.options, 1),
-              MaxRepairs()),
-      writers_limits_(1, MaxRepairs()),
+      queue_(deps_.options.repair_queue_capacity,
+             [this](ChunkId chunk, uint32_t rank, int64_t not_before_ns) { backlog_.Add(chunk, rank, not_before_ns, deps_.time.now()); }),
       peers_({deps_.options, deps_.time, deps_.servers, deps_.commander}),
+      assessor_(assessor, attempts_, peers_, queue_),
+      steps_(steps, {assessor_, attempts_, peers_, queue_, stats_, [this](ChunkId chunk) { Look(chunk); }, [this] { Pump(); },
+                     [this] { PumpAt(deps_.time.now()); }}),
+      writers_(writers, assessor_, peers_, steps_),
       scanner_(deps_.meta, deps_.servers, [this](ChunkId chunk) { Evaluate(chunk, false); }),
-      looking_on_(deps_.time.clock(), deps_.timers, [this] { return LookOn(); }) {}
+      search_({deps_.time, deps_.meta, deps_.servers, deps_.audit, stats_, [this](ChunkId chunk) {
+                 Evaluate(chunk, false);
+                 PumpAt(deps_.time.now());
+               }}),
+      looking_on_(deps_.time.clock(), deps_.timers, [this] { return LookOn(); }),
+      searching_(deps_.time.clock(), deps_.timers, [this] { return hold_.over() && search_.Step(); }, Slices::Pace::kUrgent) {}
 
 void RepairManager::Forget(ChunkId chunk) {
   queue_.Remove(chunk);
+  backlog_.Remove(chunk);
   stats_.SetHealth(chunk, {});
-  attempts_.erase(chunk);
-  lower_since_.erase(chunk);
+  attempts_.Forget(chunk);
+  writers_.EndLowering(chunk);
   deps_.evidence.Forget(chunk);
   deps_.audit.ForgetChunk(chunk);
 }
@@ -96,7 +103,8 @@ void RepairManager::OnServerDown(ServerId server) {
 }
 
 void RepairManager::OnServerReported(ServerId server) {
-  refusing_.Forget(server);
+  attempts_.targets().Forget(server);
+  backlog_.WakeStuck();
   // At the start of a term one pass over all chunks serves every server.
   if (hold_.over() || !scanner_.all_ahead()) scanner_.Scan(server);
   Pump();
@@ -114,21 +122,8 @@ void RepairManager::ResumeInterrupted(ChunkId after) {
 
 void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
 
-uint32_t RepairManager::MaxRepairs() const { return ClusterCopySlots(deps_.options, deps_.servers); }
-
-void RepairManager::SetLimits() {
-  const uint32_t slots = MaxRepairs();
-  limits_.SetClusterLimit(slots);
-  writers_limits_.SetClusterLimit(slots);
-  limits_.SetMostRunning(deps_.options.max_repairs ? UINT32_MAX : slots + kMostSmallCopies);
-  for (const auto& [id, server] : deps_.servers.all()) limits_.SetServerLimit(id, ServerCopySlots(deps_.options, WorkingDisks(server)));
-}
-
 void RepairManager::Tick() {
-  SetLimits();
-  MeasureCopies();
-  AbandonHungCopies();
-  stats_.MeasureSpeed(deps_.time.now(), limits_.running() > 0);
+  steps_.Tick();
   const bool held = !hold_.over();
   if (!hold_.Over(deps_.time.now(), CountServers(deps_.servers).away)) return;
   if (held) {  // who is missing since the master started never went down
@@ -136,11 +131,10 @@ void RepairManager::Tick() {
       if (!server.up) scanner_.Scan(id);
     }
   }
-  std::erase_if(reserved_until_,
-                [&](const auto& entry) { return entry.second <= deps_.time.now(); });  // of files that are gone
   if (scans_.TakeDue(deps_.time.now())) StartScan();
   if (scanner_.scanning_all()) scans_.OnScanning(deps_.time.now(), CountersOf(deps_.meta).chunks);
-  if (queue_.waiting() > deps_.options.repair_queue_capacity / 2) ScanSoon();  // they leave RefillQueue no room
+  search_.Tick();
+  searching_.Run();
   looking_on_.Run();
   Pump();
 }
@@ -159,82 +153,37 @@ bool RepairManager::LookOn() {
 }
 
 bool RepairManager::RefillQueue() {
-  if (queue_.TakeOverflow()) refill_ = stats_.Begin();
   for (size_t i = 0; i < RepairScanner::kStep; ++i) {
-    if (!refill_ || queue_.size() > deps_.options.repair_queue_capacity / 2) return false;
-    if (!queue_.Contains(refill_->chunk)) Evaluate(refill_->chunk, false);
-    refill_ = stats_.Next(*refill_);
+    const ChunkId admitted = backlog_.TakeAdmitted(queue_);
+    if (admitted) Evaluate(admitted, false);
+    const ChunkId due = backlog_.TakeDue(deps_.time.now());
+    if (due) Evaluate(due, false);
+    if (!admitted && !due) return false;
   }
   return true;
+}
+
+std::vector<ChunkId> RepairManager::PossibleLosses(ChunkId after, size_t limit) const {
+  if (!scanner_.caught_up()) return ChunkCursor({}, after).NextPage(deps_.meta, limit);
+  // The counts leave out what has changed, or is being changed, since it was evaluated.
+  std::vector<ChunkId> page = DamagedChunks(deps_.meta, after, limit);
+  std::ranges::copy(ReconfiguringChunks(deps_.meta, after, limit), std::back_inserter(page));
+  const auto add = [&](const auto& next) {
+    ChunkId chunk = after;
+    for (size_t i = 0; i < limit && (chunk = next(chunk)); ++i) page.push_back(chunk);
+  };
+  add([this](ChunkId last) { return scanner_.unseen().Next(last); });
+  add([this](ChunkId last) { return steps_.busy().Next(last); });
+  add([this](ChunkId last) { return stats_.Next(&RepairStats::Health::may_be_lost, last); });
+  std::ranges::sort(page);
+  page.erase(std::unique(page.begin(), page.end()), page.end());
+  page.resize(std::min(page.size(), limit));
+  return page;
 }
 
 bool RepairManager::CountChanges() {
   while (hold_.over() && scanner_.looking() && !deps_.timers.RoundIsSpent()) scanner_.RunLooks();
   return !scanner_.looking();
-}
-
-ChunkFacts RepairManager::FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const {
-  ChunkFacts facts;
-  facts.chunk = chunk;
-  facts.family = record.lineage().family();
-  facts.bytes = BytesPerMember(record);
-  facts.open = record.state() == proto::CHUNK_OPEN;
-  const auto tried = attempts_.find(chunk);
-  facts.recovering =
-      deps_.reconfigurations.AtWork(chunk) || record.state() == proto::CHUNK_DAMAGED;
-  facts.replicas = record.replicas();
-  facts.write_quorum = record.write_quorum();
-  auto policy = PolicyOfChunk(deps_.meta, record);
-  if (policy.ok()) {
-    facts.replicas = policy->replicas();
-    facts.wanted_quorum = policy->write_quorum();
-    facts.scatter_width = policy->scatter_width();
-    facts.storage_class = policy->storage_class();
-    facts.allowed = ServersOf(*policy);
-    auto domain = ParseFailureDomain(policy->failure_domain());
-    if (domain.ok()) facts.domain = *domain;
-  }
-  for (uint32_t value : record.members()) {
-    MemberFacts member;
-    member.server = ServerId(value);
-    const ServerInfo* server = deps_.servers.Find(member.server);
-    const ReplicaDifference* difference = deps_.audit.Find(chunk, member.server);
-    member.carried = Carries(record, member.server);
-    member.failed_last = tried != attempts_.end() && tried->second.target == member.server;
-    if (server != nullptr) {
-      member.removed = server->mode == proto::SERVER_REMOVED;
-      member.leaving = member.removed || server->mode == proto::SERVER_DRAINING;
-      if (server->in_maintenance())
-        member.away_until_ns = deps_.time.now() + server->maintenance_until_wall_ns - deps_.time.wall();
-      member.loading = server->loading.until_ns > std::max(member.away_until_ns, deps_.time.now());
-      if (member.loading) member.away_until_ns = server->loading.until_ns;
-    }
-    if (server == nullptr || !server->up) {
-      member.condition = ReplicaCondition::kDown;
-      member.down_since_ns = server == nullptr ? 0 : server->down_since_ns;
-    } else if (difference != nullptr) {
-      member.condition = difference->condition;
-      // After a failed attempt elsewhere, its own server gets a turn.
-      const bool lost = member.condition == ReplicaCondition::kMissing || member.condition == ReplicaCondition::kReadOnly;
-      member.lost_disk = lost && server->lost_disk() && (tried == attempts_.end() || member.failed_last);
-    } else if (!server->reported) {
-      // Just back: what it has is known when its report is complete, which is not waited for without end.
-      member.condition = ReplicaCondition::kDown;
-      member.down_since_ns = server->registered_ns;
-    } else if (!facts.open && !member.carried) {
-      member.condition = ReplicaCondition::kStale;
-    }
-    facts.members.push_back(member);
-  }
-  facts.seal_is_last = deps_.forgotten.SealIsLast(chunk, record);
-  for (const auto& [server, stamp] : deps_.evidence.Spares(chunk)) {
-    if (stamp == FromProto(record.sealed()) && !IsMember(record, server) && deps_.servers.IsUp(server)) facts.spares.push_back(server);
-  }
-  if (record.aged() && policy.ok() && !policy->cold().storage_class().empty()) {
-    if (const auto warm = WarmPolicyOfChunk(deps_.meta, record); warm.ok()) facts.warm_class = warm->storage_class();
-  }
-  if (IsCoded(record)) deps_.stripes.AddFacts(record, &facts);
-  return facts;
 }
 
 void RepairManager::OnCopyOutside(ServerId server, const replication::ReplicaInfo& info, const proto::ChunkRecord& record) {
@@ -245,67 +194,8 @@ void RepairManager::OnCopyOutside(ServerId server, const replication::ReplicaInf
 }
 
 bool RepairManager::HealingFailed(ChunkId chunk) const {
-  const auto tried = attempts_.find(chunk);
-  return tried != attempts_.end() && tried->second.corrupt;
-}
-
-RepairPlan RepairManager::PlanOf(const ChunkFacts& facts) const {
-  const RepairOptions options{.grace_ns = deps_.options.repair_grace_ms * kNanosPerMilli,
-                              .retry_ns = WaitNanos(kRetryBaseNanos),
-                              .wish_retry_ns = WaitNanos(kWishRetryNanos)};
-  // Most chunks are healthy, or wait for a member to return. Neither depends on the other servers.
-  std::vector<ServerId> members;
-  for (const MemberFacts& member : facts.members) {
-    if (member.condition == ReplicaCondition::kCurrent || member.condition == ReplicaCondition::kDown) members.push_back(member.server);
-  }
-  if (members.size() == facts.members.size() && facts.spares.empty()) {
-    ChunkFacts alone = facts;
-    alone.scatter_width = 0;  // or the copysets would be built anew
-    RepairPlan plan = PlanRepair(alone, deps_.servers.ForPlacement(members, facts.storage_class, facts.allowed), options, 0, deps_.time.now());
-    if ((plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait) && !plan.stuck && !plan.wish) return plan;
-  }
-  auto servers = deps_.servers.ForPlacement(facts.storage_class, facts.allowed);
-  for (PlacementServer& server : servers) {
-    if (const TargetBackoff::Pause* pause = refusing_.Waiting(server.server, deps_.time.now())) {
-      server.refuses_until_ns = pause->until_ns;
-      server.refusal = pause->why;
-    } else if (peers_.Hung(server.server)) {
-      server.refuses_until_ns = deps_.time.now() + options.retry_ns;
-      server.refusal = "its disk does not respond";
-    }
-  }
-  RepairPlan plan = PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
-  const bool optional = plan.wish && plan.target && std::ranges::none_of(facts.members, &MemberFacts::leaving);
-  if (optional && !deps_.room.MayBorrow(plan.target, facts.bytes)) {
-    for (PlacementServer& server : servers) server.full |= !deps_.room.MayBorrow(server.server, facts.bytes);
-    plan = PlanRepair(facts, servers, options, facts.chunk.value(), deps_.time.now());
-  }
-  if (plan.stuck && facts.warm_class && !plan.wish) {
-    ChunkFacts warm = facts;
-    warm.storage_class = *std::exchange(warm.warm_class, std::nullopt);
-    const RepairPlan instead = PlanOf(warm);
-    // Not a move back from the cold class, which the next plan would undo.
-    if (instead.target && !instead.wish) return instead;
-  }
-  if (facts.family == 0 || (plan.action != RepairAction::kReplace && plan.action != RepairAction::kCopySpare)) return plan;
-  // Beside its relatives the copy takes only the room of what differs.
-  std::set<ServerId> homes;
-  for (const ChunkId relative : ChunksOfFamily(deps_.meta, facts.family)) {
-    if (const auto record = ChunkRecordOf(deps_.meta, relative)) homes.insert(record->members().begin(), record->members().end());
-  }
-  if (const auto last = family_targets_.find(facts.family); last != family_targets_.end()) homes.insert(last->second);
-  for (PlacementServer& server : servers) server.accepting = server.accepting && server.reachable && homes.contains(server.server);
-  RepairPlan together = PlanRepair(facts, servers, options, facts.family, deps_.time.now());
-  return together.action == plan.action ? together : plan;
-}
-
-int64_t RepairManager::WaitNanos(int64_t least_ns) const {
-  return std::max(least_ns, static_cast<int64_t>(queue_.waiting()) * kWaitPerChunkNanos);
-}
-
-bool RepairManager::Reserved(InodeId inode) const {
-  const auto found = reserved_until_.find(inode);
-  return found != reserved_until_.end() && deps_.time.now() < found->second;
+  const RepairAttempts::Failure* tried = attempts_.Find(chunk);
+  return tried != nullptr && tried->corrupt;
 }
 
 void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
@@ -314,11 +204,12 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
     Forget(chunk);
     return;
   }
-  if (busy_.contains(chunk)) return;
+  backlog_.Remove(chunk);
+  if (Busy(chunk)) return;
   if (ResumeProcedure(chunk, *record)) return;
   if (!may_start) TellClasses(chunk, *record);
   const ChunkFacts facts = FactsOf(chunk, *record);
-  const RepairPlan plan = PlanOf(facts);
+  const RepairPlan plan = assessor_.PlanOf(facts);
   const bool open = record->state() == proto::CHUNK_OPEN;
   const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk);
   const bool undecided = procedure != nullptr && procedure->Undecided() && procedure->request().give_up_ns == 0;
@@ -329,59 +220,61 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
               .damaged = record->state() == proto::CHUNK_DAMAGED || undecided ||
                          SurvivalOf(facts).lacks_blocks(HealingFailed(chunk)),
               .misplaced = plan.wish,
+              .weakened = IsWeakened(facts, plan),
+              .may_be_lost = MayBeLost(facts, plan, *record),
               .violated = plan.wish && (!facts.warm_class || plan.stuck) ? ViolatedRule(facts, deps_.servers) : PolicyRule::kNone});
   if (plan.valid_copies == 0 && !IsCoded(*record)) {
     // The seal may survive on a server whose comparison has not come this far.
     if (deps_.audit.AllCopiesKnown(chunk) && deps_.power_loss.SealIsGone(facts, *record)) deps_.power_loss.Enqueue(chunk);
   }
-  if (facts.recovering && Preserve(chunk, *record)) return;
+  if (facts.recovering && steps_.Preserve(chunk, *record)) return;
   if (plan.action == RepairAction::kNothing) {
     if (!open) deps_.evidence.Forget(chunk);
     deps_.stripes.ForgetSpares(chunk, *record);
     queue_.Remove(chunk);
-    attempts_.erase(chunk);
-    lower_since_.erase(chunk);
+    attempts_.Forget(chunk);
+    writers_.EndLowering(chunk);
     return;
   }
-  const uint32_t rank = RepairQueue::RankOf(plan, facts);
-  if (open) {
-    auto [since, first] = lower_since_.try_emplace(chunk, deps_.time.now());
-    const int64_t due = std::max(since->second + deps_.options.lower_writer_after_ms * kNanosPerMilli, PauseOf(chunk));
+  Schedule(chunk, *record, plan, RepairQueue::RankOf(plan, facts), may_start);
+}
+
+void RepairManager::Schedule(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, uint32_t rank, bool may_start) {
+  if (record.state() == proto::CHUNK_OPEN) {
+    const int64_t since = writers_.BeginLowering(chunk, deps_.time.now());
+    const int64_t due = std::max(since + deps_.options.lower_writer_after_ms * kNanosPerMilli, attempts_.PauseOf(chunk));
     queue_.Remove(chunk);
     // Worth a recall of the writer's lease only if there is something to repair it with.
-    if (plan.action == RepairAction::kWait || !WorthLowering(chunk, *record)) {
-      queue_.Add(chunk, std::max(rank, RepairQueue::kWaits), std::max(due, deps_.time.now() + WaitNanos(kRetryBaseNanos)));
+    if (plan.action == RepairAction::kWait || !writers_.WorthLowering(chunk, record)) {
+      queue_.Add(chunk, std::max(rank, RepairQueue::kWaits), std::max(due, deps_.time.now() + assessor_.WaitNanos(RepairAttempts::kRetryNanos)));
       return;
     }
-    queue_.Add(chunk, rank, std::max(due, deps_.time.now() + (may_start ? kRetryBaseNanos : 0)));
-    if (may_start && deps_.time.now() >= due) LowerWriter(*record);
+    queue_.Add(chunk, rank, std::max(due, deps_.time.now() + (may_start ? RepairAttempts::kRetryNanos : 0)));
+    if (may_start && deps_.time.now() >= due) writers_.LowerWriter(record);
     return;
   }
   // A chunk that is sealed and opened all the time, as by two mounts in turn, would win every race against its repair.
-  const auto tried = attempts_.find(chunk);
-  const bool lowered = lower_since_.erase(chunk) > 0 || (tried != attempts_.end() && tried->second.overtaken);
+  const RepairAttempts::Failure* tried = attempts_.Find(chunk);
+  const bool lowered = writers_.EndLowering(chunk) || (tried != nullptr && tried->overtaken);
   if (plan.action == RepairAction::kWait) {
     queue_.Remove(chunk);
     queue_.Add(chunk, rank, plan.not_before_ns);
     return;
   }
-  if (may_start && deps_.time.now() >= PauseOf(chunk) && Execute(chunk, *record, plan, lowered ? Waiter::kLoweredWriter : Waiter::kNobody)) return;
+  if (may_start && deps_.time.now() >= attempts_.PauseOf(chunk) && steps_.Execute(chunk, record, plan, lowered ? Waiter::kLoweredWriter : Waiter::kNobody)) return;
   // What it waited for may just have come; only the pause after a failed attempt is kept. One that was tried in vain (its servers are busy,
   // its file is) goes behind the others: they may have other servers.
-  if (may_start || !attempts_.contains(chunk) || queue_.Waits(chunk)) queue_.Remove(chunk);
-  const InodeId inode(record->inode());
-  if (!queue_.Contains(chunk) && (InUse(chunk, inode) || (may_start && peers_.NeedsHungServer(plan)))) {
-    queue_.Add(chunk, RepairQueue::kWaits + rank, std::max(deps_.time.now() + WaitNanos(kElsewhereNanos), PauseOf(chunk)));
+  if (may_start || attempts_.Find(chunk) == nullptr || queue_.Waits(chunk)) queue_.Remove(chunk);
+  const InodeId inode(record.inode());
+  if (!queue_.Contains(chunk) && (steps_.InUse(chunk, inode) || (may_start && peers_.NeedsHungServer(plan)))) {
+    int64_t wait_ns = assessor_.WaitNanos(RepairAttempts::kElsewhereNanos);
+    // A last copy follows its file's lock closely, however many others wait.
+    if (rank < RepairQueue::kSafe && steps_.InUse(chunk, inode)) wait_ns = std::min(wait_ns, RepairAttempts::kRetryNanos);
+    queue_.Add(chunk, RepairQueue::kWaits + rank, std::max(deps_.time.now() + wait_ns, attempts_.PauseOf(chunk)));
     return;
   }
-  if (!queue_.Contains(chunk)) queue_.Add(chunk, rank, std::max(deps_.time.now(), PauseOf(chunk)), lowered);
-  const Places places = PlacesFor(plan, record->length());
-  queue_.Park(chunk, limits_.Full(places.servers, places.weight), places.weight);
-}
-
-int64_t RepairManager::PauseOf(ChunkId chunk) const {
-  const auto tried = attempts_.find(chunk);
-  return tried == attempts_.end() || tried->second.overtaken ? 0 : tried->second.not_before_ns;
+  if (rank < queue_.Rank(chunk)) queue_.Add(chunk, rank, std::max(deps_.time.now(), attempts_.PauseOf(chunk)), lowered);
+  steps_.Park(chunk, plan, record.length());
 }
 
 bool RepairManager::ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& record) {
@@ -402,25 +295,8 @@ bool RepairManager::ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& rec
   return true;
 }
 
-bool RepairManager::WorthLowering(ChunkId chunk, const proto::ChunkRecord& record) {
-  proto::ChunkRecord as_sealed = record;
-  as_sealed.set_state(proto::CHUNK_SEALED);
-  as_sealed.clear_carriers();
-  for (uint32_t member : record.members()) as_sealed.add_carriers(member);
-  const RepairPlan plan = PlanOf(chunk, as_sealed);
-  if (plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait || peers_.NeedsHungServer(plan)) return false;
-  return plan.action == RepairAction::kConfigure || !peers_.TooSlow(plan.target);  // that one when its writer is behind it
-}
-
-void RepairManager::LowerWriter(const proto::ChunkRecord& record) {
-  const InodeId inode(record.inode());
-  const SessionId writer = deps_.leases.Writer(inode);
-  if (!writer || awaited_ >= MaxRepairs()) return;
-  deps_.broker.SendRecalls(deps_.leases.RecallOne(inode, writer, LeaseMode::kNone, false, deps_.time.now()));
-}
-
 void RepairManager::OnSealed(ChunkId chunk) {
-  if (!hold_.over() || !lower_since_.contains(chunk)) {
+  if (!hold_.over() || !Lowering(chunk)) {
     Look(chunk);
     return;
   }
@@ -428,25 +304,25 @@ void RepairManager::OnSealed(ChunkId chunk) {
 }
 
 bool RepairManager::IsShed(ChunkId chunk) const {
-  return deps_.time.overloaded() && queue_.Rank(chunk) >= (limits_.running() < kOverloadedRepairs ? RepairQueue::kWishes : RepairQueue::kSafe);
+  return deps_.time.overloaded() && queue_.Rank(chunk) >= (steps_.limits().running() < kOverloadedRepairs ? RepairQueue::kWishes : RepairQueue::kSafe);
 }
 
 void RepairManager::Pump() {
   if (pumping_ || !hold_.over()) return;
   pumping_ = true;
-  const auto has_room = [this](ServerId server, uint32_t weight) { return limits_.HasRoom(server, weight); };
-  const size_t running = busy_.size();
-  for (size_t tried = 0; tried < kTriesPerPump && limits_.HasRoom();) {
+  const auto has_room = [this](ServerId server, uint32_t weight) { return steps_.limits().HasRoom(server, weight); };
+  const size_t running = steps_.running();
+  for (size_t tried = 0; tried < kTriesPerPump && steps_.limits().HasRoom();) {
     const std::vector<ChunkId> due = queue_.Due(deps_.time.now(), kDuePerPump, has_room);
     if (due.empty() || IsShed(due.front())) break;
     tried += std::max(due.size(), RepairScanner::kStep);
     for (ChunkId chunk : due) {
-      if (limits_.HasRoom() && !IsShed(chunk)) Evaluate(chunk, true);
+      if (steps_.limits().HasRoom() && !IsShed(chunk)) Evaluate(chunk, true);
     }
     if (deps_.timers.RoundIsSpent()) break;
   }
   // Batches finish faster than background slices find work, so look at as many chunks as were started.
-  const size_t now_running = busy_.size();
+  const size_t now_running = steps_.running();
   for (size_t looked = RepairScanner::kStep; running + looked <= now_running && !deps_.timers.RoundIsSpent() && LookOn();) looked += RepairScanner::kStep;
   if (now_running > running) PumpAt(deps_.time.now() + kNanosPerMilli);
   pumping_ = false;
@@ -463,21 +339,71 @@ void RepairManager::PumpAt(int64_t when_ns) {
 
 RepairManager::Counters RepairManager::counters() const {
   Counters result = stats_.counters();
-  result.running = limits_.running() + hung_limits_.running() + awaited_;
+  result.running = steps_.running();
   result.queued = queue_.size();
   return result;
 }
 
 std::string RepairManager::NextAttempt(ChunkId chunk) {
-  if (busy_.contains(chunk)) return "a repair is running";
+  if (Busy(chunk)) return "a repair is running";
   if (const ReconfigureOp* running = deps_.reconfigurations.Running(chunk)) return running->WaitReason();
-  const auto when = queue_.NotBefore(chunk);
+  const auto when = backlog_.Contains(chunk) ? deps_.time.now() : queue_.NotBefore(chunk);
   if (!when) return "";
   auto record = ChunkRecordOf(deps_.meta, chunk);
   const std::string reason = record ? PlanOf(chunk, *record).reason : "";
   return (*when <= deps_.time.now() ? std::string("as soon as a place is free")
                                     : "in " + FormatSeconds(*when - deps_.time.now())) +
          (reason.empty() ? "" : ": " + reason);
+}
+
+Status RepairManager::AdmitWriter(ChunkId chunk, const RollCall& roll) {
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record) return Status::Ok();
+  const Status enough_up = EnoughToWrite(chunk, *record, nullptr);
+  if (enough_up.ok()) return EnoughToWrite(chunk, *record, &roll);
+  RepairForWriter(chunk, *record);
+  return enough_up;
+}
+
+void RepairManager::RepairForWriter(ChunkId chunk, const proto::ChunkRecord& record) {
+  steps_.AbandonPacedCopy(chunk);
+  if (hold_.over() && !Busy(chunk) && deps_.time.now() >= attempts_.PauseOf(chunk)) {
+    const RepairPlan plan = PlanOf(chunk, record);
+    if (plan.action != RepairAction::kWait && plan.action != RepairAction::kNothing) steps_.Execute(chunk, record, plan, Waiter::kBlockedWriter);
+  }
+}
+
+// Which disk has a copy only its server knows, so it is told the class and moves the copy itself.
+void RepairManager::TellClasses(ChunkId chunk, const proto::ChunkRecord& record) {
+  std::optional<Result<proto::Policy>> policy;
+  for (const uint32_t member : record.members()) {
+    const ServerInfo* server = deps_.servers.Find(ServerId(member));
+    if (server == nullptr || !server->mixed) continue;
+    if (!policy) policy.emplace(PolicyOfChunk(deps_.meta, record));
+    if (policy->ok())
+      deps_.commander.TellClass(server, StoredIdAt(chunk, record, server->id), (*policy)->storage_class());
+  }
+}
+
+void RepairManager::OnStranded(ServerId server, ChunkId stored) {
+  const ChunkId chunk = WholeChunkOf(stored);
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!settled() || deps_.time.overloaded() || !record || !IsRecordedCopy(*record, server, stored)) return;
+  const ChunkFacts facts = FactsOf(chunk, *record);
+  const Survival form{MembersToRead(*record), static_cast<uint32_t>(record->members_size())};
+  PlacementRequest request{
+      .replicas = form.intact, .write_quorum = form.intact, .domain = facts.domain, .exclude = {server}};
+  request.scatter_width = IsCoded(*record) ? 0 : facts.scatter_width;
+  request.most_per_domain = IsCoded(*record) ? form.losses() : 0;
+  for (const MemberFacts& member : facts.members) {
+    if (member.server != server) request.keep.push_back(member.server);
+  }
+  std::vector<PlacementServer> others = deps_.servers.ForPlacement(facts.storage_class, facts.allowed);
+  for (PlacementServer& other : others) other.full = !other.first_choice() || !assessor_.HasRoomForMove(other.server, facts);
+  const auto placed = Place(request, others, facts.family != 0 ? facts.family : chunk.value());
+  if (!placed.ok() || (Spread(deps_.servers).Exposed(*placed, form) & facts.attainable) != 0) return;
+  Move(chunk, server, placed->back(), ToString(server) + " has no room on a disk of the storage class", {},
+       [](bool) {});
 }
 
 }  // namespace cairn::master

@@ -4,55 +4,34 @@
 // A chunk is looked at when something about it changed (sealed with laggards, a replica differs, a server
 // went down or reported), and by a slow scan over everything, so that nothing that was missed stays missed.
 //
+//   RepairScanner, LastCopySearch -> ChunkAssessor -> RepairQueue, RepairBacklog -> RepairSteps, RepairWriters
+//   which chunk                      what it needs    when                          doing it
+//
 // Thread-safety: none; owned by the core thread.
 #pragma once
 
 #include <cstdint>
 #include <functional>
-#include <map>
-#include <optional>
 #include <string>
-#include <unordered_map>
-#include <unordered_set>
+#include <utility>
+#include <vector>
 
 #include "common/ids.h"
 #include "common/replication/types.h"
-#include "master/repair/copy_peers.h"
-#include "master/repair/copy_speed.h"
+#include "master/repair/last_copy_search.h"
 #include "master/repair/outage_hold.h"
-#include "master/repair/repair_planner.h"
+#include "master/repair/repair_backlog.h"
 #include "master/repair/repair_scanner.h"
-#include "master/repair/repair_stats.h"
+#include "master/repair/repair_steps.h"
+#include "master/repair/repair_writers.h"
 #include "master/repair/scan_schedule.h"
-#include "master/repair/target_backoff.h"
 #include "master/runtime/slices.h"
-#include "master/servers/roll_call.h"
 #include "proto/cairn/state.pb.h"
 
 namespace cairn::master {
 
-class ChunkEvidence;
-class ChunkHistory;
-class Commander;
-class Deletes;
-class ForgottenWrites;
-class IdAllocator;
-class LeaseBroker;
-class LeaseTable;
-class MemberChooser;
-class MetaReader;
 class PowerLossRecovery;
-class Reconfigurations;
 class Recoveries;
-class ReplicaAudit;
-class RoundClock;
-class Scheduler;
-class ServerRegistry;
-class SpareRoom;
-class Stripes;
-class Timers;
-struct CommandOutcome;
-struct CoreOptions;
 
 class RepairManager {
  public:
@@ -62,27 +41,19 @@ class RepairManager {
     const CoreOptions& options;
     const RoundClock& time;
     Timers& timers;
-    Scheduler& scheduler;
     const MetaReader& meta;
-    IdAllocator& ids;
     const ServerRegistry& servers;
     Commander& commander;
-    LeaseTable& leases;
-    LeaseBroker& broker;
-    ChunkHistory& history;
     ChunkEvidence& evidence;
-    MemberChooser& chooser;
-    const ForgottenWrites& forgotten;
     Reconfigurations& reconfigurations;
     Deletes& deletes;
     Recoveries& recoveries;
     PowerLossRecovery& power_loss;
     ReplicaAudit& audit;
     const Stripes& stripes;
-    SpareRoom& room;
   };
 
-  explicit RepairManager(const Deps& deps);
+  RepairManager(const Deps& deps, const ChunkAssessor::Deps& assessor, const RepairSteps::Deps& steps, const RepairWriters::Deps& writers);
 
   // Something about the chunk changed: evaluate it soon.
   void Look(ChunkId chunk) { scanner_.Look(chunk); }
@@ -96,24 +67,26 @@ class RepairManager {
   void OnTooSlow(ServerId server) { peers_.OnTooSlow(server); }
   // Everything is looked at again from the start.
   void StartScan();
+  // The same for what the policy of this directory governs.
+  void ScanBelow(InodeId top) { scanner_.ScanBelow(top); }
+  bool scanning_below() const { return scanner_.scanning_below(); }
   // The next routine scan comes a minute after the last, however large the cluster is.
   void ScanSoon() { scans_.Hasten(); }
   void Tick();
   // A sync of this chunk ended (of a configuration procedure, too).
-  void CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome);
+  void CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome) { steps_.CountTransfer(chunk, server, outcome); }
 
   // A chunk was sealed. One that waits for its writer is taken in hand before the writer opens it again.
   void OnSealed(ChunkId chunk);
-  bool Lowering(ChunkId chunk) const { return lower_since_.contains(chunk); }
+  bool Lowering(ChunkId chunk) const { return writers_.Lowering(chunk); }
 
-  struct MovePace {
-    uint64_t bytes_per_second = 0;  // of a large chunk, unless it would take minutes then; 0: its chunkservers pace it
-    double small_share = 1;         // of the target's slots, which small chunks may fill
-  };
+  using MovePace = RepairSteps::MovePace;
+  using MoveStart = RepairSteps::MoveStart;
   // Moves one copy of a healthy sealed chunk, copy first (rebalancing). `done` is called once, later, when kStarted.
-  enum class MoveStart : uint8_t { kStarted, kNotNow, kNoPlace };
   MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, const MovePace& pace,
-                 std::function<void(bool)> done);
+                 std::function<void(bool)> done) {
+    return steps_.Move(chunk, from, to, reason, pace, std::move(done));
+  }
   // To the members whose disks differ.
   void TellClasses(ChunkId chunk, const proto::ChunkRecord& record);
   // The server has no room for this copy on a disk of its class. It moves to one that has.
@@ -128,18 +101,23 @@ class RepairManager {
   uint64_t ChunksToScan() const { return scanner_.ChunksLeft(); }
   // Evaluates some of the chunks that changed, out of turn. True if the counters now include all of them.
   bool CountChanges();
-  CopySpeed copy_speed() const;
+  CopySpeed copy_speed() const { return steps_.copy_speed(); }
+  // In id order, the chunks that may be lost; fewer than `limit` only at the end. That is every chunk until the term's first scan and
+  // those of the servers that are down have ended.
+  std::vector<ChunkId> PossibleLosses(ChunkId after, size_t limit) const;
 
   // The writer of an open chunk asks for members back that it had left out (ChunkTroubleOp): the configuration procedure takes
   // them in while it goes on. `expected`: how many members may be at the base soon; the writer waits, so only for a moment for more than
   // W. Ok: it has begun, and `done` is called once, later. Otherwise nothing was changed.
-  Status TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back, std::function<void(const Status&)> done);
+  Status TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back, std::function<void(const Status&)> done) {
+    return writers_.TakeBack(chunk, expected, back, std::move(done));
+  }
 
-  bool Busy(ChunkId chunk) const { return busy_.contains(chunk); }
+  bool Busy(ChunkId chunk) const { return steps_.busy().Contains(chunk); }
   Counters counters() const;
   // What is known of the members, for plans and for people.
-  ChunkFacts FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const;
-  RepairPlan PlanOf(ChunkId chunk, const proto::ChunkRecord& record) const { return PlanOf(FactsOf(chunk, record)); }
+  ChunkFacts FactsOf(ChunkId chunk, const proto::ChunkRecord& record) const { return assessor_.FactsOf(chunk, record); }
+  RepairPlan PlanOf(ChunkId chunk, const proto::ChunkRecord& record) const { return assessor_.PlanOf(chunk, record); }
   // "in 12.3 s: cs3 is down ...", or empty when nothing is planned.
   std::string NextAttempt(ChunkId chunk);
 
@@ -154,99 +132,48 @@ class RepairManager {
   // Starts the next step of its repair out of turn.
   void RepairForWriter(ChunkId chunk, const proto::ChunkRecord& record);
   // The same question without starting a repair. With `roll`, only members that answered it count.
-  Status EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const;
+  Status EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const {
+    return writers_.EnoughToWrite(chunk, record, roll);
+  }
 
   // A chunk that the file's writer gave up is being copied: a write lease given out now would open it again, and a file that is written
   // all the time would never be whole. This keeps off write leases only, and never while the copy waits for a slot. HoldInodeOp
   // (repair_steps.cc) keeps everybody off, for a shorter time.
-  bool Reserved(InodeId inode) const;
+  bool Reserved(InodeId inode) const { return steps_.Reserved(inode); }
 
  private:
-  static constexpr int64_t kRetryBaseNanos = kNanosPerSecond;
-  static constexpr int64_t kElsewhereNanos = 100 * kNanosPerMilli;
+  using Waiter = RepairSteps::Waiter;
 
-  struct Places {
-    std::vector<ServerId> servers;
-    uint32_t weight = 0;
-    uint64_t hold = 0;  // operation that keeps the writer from opening the chunk again; 0: none
-    RepairLimits* limits = nullptr;  // whose slots it takes; none if a writer waits for it
-  };
-  struct RunningCopy {
-    uint64_t call = 0;  // of the commander
-    uint64_t bytes = 0;
-    Places places;
-    bool rate_limited = false;  // by its plan, so it says nothing about the disks
-  };
-  enum class Waiter : uint8_t {
-    kNobody,
-    kLoweredWriter,  // gave the chunk up for this, and would open it again at once
-    kBlockedWriter,  // see AdmitWriter
-  };
-
-  RepairPlan PlanOf(const ChunkFacts& facts) const;
   // A little of everything that is to be looked at; false when nothing is left.
   bool LookOn();
   // Takes back some chunks that the queue has dropped; false when none is left, or there is no room yet.
   bool RefillQueue();
-  void SetLimits();
-  void MeasureCopies();
   // An overloaded master lets this chunk wait, and with it all less urgent ones.
   bool IsShed(ChunkId chunk) const;
-  // How long a chunk waits for something that nobody will tell of: longer when many do.
-  uint32_t MaxRepairs() const;
-  int64_t WaitNanos(int64_t least_ns) const;
   void Pump();
-  void Evaluate(ChunkId chunk, bool may_start);
   void PumpAt(int64_t when_ns);
-  bool Execute(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, Waiter waiter = Waiter::kNobody);
-  // While a recovery waits for members, copies the best that is left. True if a copy was started.
-  bool Preserve(ChunkId chunk, const proto::ChunkRecord& record);
-  void AbandonHungCopies();
-  void OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome);
-  void SyncMember(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, const Places& places);
-  void Replace(ChunkId chunk, const RepairPlan& plan, const Places& places);
-  Places PlacesFor(const RepairPlan& plan, uint64_t length) const;
-  // Something else is under way with the chunk or its file.
-  bool InUse(ChunkId chunk, InodeId inode);
-  // Whether the chunk can be repaired once its writer gave it up.
-  bool WorthLowering(ChunkId chunk, const proto::ChunkRecord& record);
-  void LowerWriter(const proto::ChunkRecord& record);
+  void Evaluate(ChunkId chunk, bool may_start);
+  // Starts the plan, or queues the chunk.
+  void Schedule(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, uint32_t rank, bool may_start);
   bool ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& record);
-  // Until when a chunk whose last attempt failed is left alone; 0: it is not.
-  int64_t PauseOf(ChunkId chunk) const;
-  void Finish(ChunkId chunk, const Places& places, bool ok, bool overtaken = false);
 
   const Deps deps_;
+  RepairBacklog backlog_;
   RepairQueue queue_;
-  RepairLimits limits_;
-  RepairLimits writers_limits_;  // TakeBack has places of its own: a writer with a copy less does not queue behind a thousand sealed chunks
-  RepairLimits hung_limits_{1, 1};  // for repairs that cannot do without a hung server
-  uint32_t awaited_ = 0;            // running repairs for which a writer waits
-  std::map<ChunkId, RunningCopy> copies_;
-  std::map<uint64_t, ServerId> family_targets_;  // of the latest copy, which may not be on record yet; bounded
-  CopyPeers peers_;
-  RepairScanner scanner_;
-  ScanSchedule scans_;
-  std::unordered_set<ChunkId> busy_;
-  std::unordered_map<ChunkId, std::function<void(bool)>> move_done_;
-  struct Attempts {
-    uint32_t failed = 0;        // in a row
-    int64_t not_before_ns = 0;  // the pause after the last one, which holds even when a writer has the chunk open meanwhile
-    bool overtaken = false;  // the last one failed because a writer opened the chunk meanwhile
-    bool corrupt = false;    // the last one found a block that no source could give
-    ServerId target;         // of the last one, if it was not overtaken
-  };
-  std::unordered_map<ChunkId, Attempts> attempts_;
-  TargetBackoff refusing_;
-  std::unordered_map<ChunkId, int64_t> lower_since_;  // open with a dropped member
-  std::unordered_map<InodeId, int64_t> reserved_until_;
   RepairStats stats_;
-  std::optional<RepairStats::Position> refill_;  // the next chunk for RefillQueue
-  CopySpeedMeter speed_;
+  RepairAttempts attempts_;
+  CopyPeers peers_;
+  ChunkAssessor assessor_;
+  RepairSteps steps_;
+  RepairWriters writers_;
+  RepairScanner scanner_;
+  LastCopySearch search_;
+  ScanSchedule scans_;
+  OutageHold hold_;
   bool pumping_ = false;
   bool pump_armed_ = false;
-  OutageHold hold_;
   Slices looking_on_;
+  Slices searching_;
 };
 
 }  // namespace cairn::master

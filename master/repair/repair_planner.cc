@@ -7,6 +7,7 @@
 
 #include "common/check.h"
 #include "master/placement/no_place.h"
+#include "master/repair/spare_planner.h"
 #include "master/repair/stripe_planner.h"
 
 namespace cairn::master {
@@ -449,14 +450,15 @@ class Planner {
 
 RepairPlan PlanRepair(const ChunkFacts& chunk, const std::vector<PlacementServer>& servers,
                       const RepairOptions& options, uint64_t seed, int64_t now_ns) {
-  if (chunk.data_fragments != 0) return PlanStripeRepair(chunk, servers, options, seed, now_ns);
-  return Planner(chunk, servers, options, seed, now_ns).Run();
+  RepairPlan plan = chunk.data_fragments != 0 ? PlanStripeRepair(chunk, servers, options, seed, now_ns)
+                                              : Planner(chunk, servers, options, seed, now_ns).Run();
+  return PreferSpares(std::move(plan), chunk, servers, options, now_ns);
 }
 
 uint32_t RepairQueue::RankOf(const RepairPlan& plan, const ChunkFacts& chunk) {
   const uint32_t below = plan.valid_copies < chunk.write_quorum ? 0 : 1;
-  // What lacks nothing comes after everything that does; the first to be left to the next scan is what nothing can be done for.
-  const uint32_t group = plan.stuck ? kWaits + 10'000 : plan.action == RepairAction::kWait ? kWaits : plan.wish ? kWishes : 0;
+  // What lacks nothing comes after everything that does; the first to be dropped is what nothing can be done for.
+  const uint32_t group = plan.stuck ? kStuck : plan.action == RepairAction::kWait ? kWaits : plan.wish ? kWishes : 0;
   const uint32_t losses_to_go = plan.valid_copies - std::min(plan.valid_copies, std::max(1U, chunk.data_fragments) - 1);
   return group + std::min<uint32_t>(losses_to_go, 1000) * 2 + below;
 }
@@ -468,11 +470,11 @@ void RepairQueue::Add(ChunkId chunk, uint32_t rank, int64_t not_before_ns, bool 
     not_before_ns = std::min(not_before_ns, it->second.not_before_ns);
     Remove(chunk);
   }
+  if (!Admits(rank)) return on_dropped_(chunk, rank, not_before_ns);
   if (entries_.size() >= capacity_) {
-    overflowed_ = true;
-    auto last = std::prev(by_rank_.end());
-    if (last->first.first <= rank) return;
-    Remove(last->second);
+    const ChunkId last = by_rank_.rbegin()->second;
+    on_dropped_(last, entries_.at(last).rank, entries_.at(last).not_before_ns);
+    Remove(last);
   }
   const int64_t order = first ? --first_order_ : next_order_++;
   entries_[chunk] = {rank, not_before_ns, order, Place{}};

@@ -44,8 +44,9 @@ struct MemberFacts {
   int64_t away_until_ns = 0;
   bool removed = false;
   bool failed_last = false;  // the last copy of this chunk was for it, and came to nothing
-  bool lost_disk = false;    // kMissing, and its server has a failed or missing disk
+  bool lost_disk = false;    // kMissing, and its server has a failed, missing or forgotten disk
   bool loading = false;      // away_until_ns is that of a server that reads its disks
+  bool arriving = false;     // disks of its server are being compared in servers that have adopted them
 };
 
 struct ChunkFacts {
@@ -73,6 +74,7 @@ struct ChunkFacts {
   std::vector<Fragment> fragments = {};  // by position
   Levels attainable = 0;  // where no domain needs to have more fragments than may be lost
   uint64_t bytes = 0;     // of one copy
+  bool was_whole = false;  // it has as many members as its own N, whatever the policy has become
 };
 
 enum class RepairAction : uint8_t {
@@ -120,11 +122,14 @@ RepairPlan PlanRepair(const ChunkFacts& chunk, const std::vector<PlacementServer
 // return, for room or for a time is not tried but looked at again (Waited), and one whose server is busy comes when that has a place (Park).
 class RepairQueue {
  public:
+  static constexpr uint32_t kStuck = 30'000;  // ranks from here on: no time is known at which it can go on
   static constexpr uint32_t kWaits = 20'000;  // ranks from here on: not to be tried
   static constexpr uint32_t kWishes = 10'000;  // from here on: no copy is missing
   static constexpr uint32_t kSafe = 5;         // from here on: two copies and a quorum, or more copies
 
-  explicit RepairQueue(size_t capacity) : capacity_(capacity) {}
+  using OnDropped = std::function<void(ChunkId chunk, uint32_t rank, int64_t not_before_ns)>;
+  explicit RepairQueue(size_t capacity, OnDropped on_dropped = [](ChunkId, uint32_t, int64_t) {})
+      : capacity_(capacity), on_dropped_(std::move(on_dropped)) {}
 
   // rank: lower is more urgent (RankOf); those of one rank are tried in the order in which they were added, or `first` of them. A chunk that
   // is queued already keeps the more urgent rank and the earlier time.
@@ -134,8 +139,8 @@ class RepairQueue {
   bool Waits(ChunkId chunk) const;
   // kWaits if it is not queued.
   uint32_t Rank(ChunkId chunk) const { return Contains(chunk) ? entries_.at(chunk).rank : kWaits; }
-  // Whether a chunk was dropped for lack of room since the last call.
-  bool TakeOverflow() { return std::exchange(overflowed_, false); }
+  // Whether one more chunk of this rank would be kept.
+  bool Admits(uint32_t rank) const { return entries_.size() < capacity_ || rank < by_rank_.rbegin()->first.first; }
   // The chunk takes `weight` places (RepairLimits) at `server`, which has not got them: Due passes it over until has_room says otherwise.
   void Park(ChunkId chunk, ServerId server, uint32_t weight);
   // The most urgent chunks whose time has come; they stay queued until Remove or Add.
@@ -163,7 +168,7 @@ class RepairQueue {
   bool TakeFromReady(const Entry& entry);
 
   const size_t capacity_;
-  bool overflowed_ = false;
+  const OnDropped on_dropped_;
   int64_t next_order_ = 0;
   int64_t first_order_ = 0;
   std::unordered_map<ChunkId, Entry> entries_;

@@ -15,12 +15,11 @@ constexpr size_t kMaxLooks = 100'000;
 }  // namespace
 
 void RepairScanner::Look(ChunkId chunk) {
-  if (looking_.contains(chunk)) return;
+  if (!unseen_.Insert(chunk)) return;
   if (looks_.size() >= kMaxLooks) {
     overflow_.Insert(chunk);
     return;
   }
-  looking_.insert(chunk);
   looks_.push_back(chunk);
 }
 
@@ -30,48 +29,42 @@ void RepairScanner::Scan(ServerId server) {
   std::deque<Scanning>& scans = !server ? whole_scan_ : down ? down_scans_ : server_scans_;
   if (server)
     std::erase_if(down ? server_scans_ : down_scans_,
-                  [&](const Scanning& scan) { return scan.server == server; });
+                  [&](const Scanning& scan) { return scan.cursor.server() == server; });
   for (Scanning& scan : scans) {
-    if (scan.server != server) continue;
-    scan.again = scan.cursor != ChunkId{};
+    if (scan.cursor.server() != server) continue;
+    scan.again = scan.cursor.position() != ChunkId{};
     return;
   }
-  scans.push_back({server, ChunkId{}});
+  scans.push_back({ChunkCursor(server)});
 }
 
 void RepairScanner::RunLooks() {
   for (size_t i = 0; i < kStep && !looks_.empty(); ++i) {
     const ChunkId chunk = looks_.front();
     looks_.pop_front();
-    looking_.erase(chunk);
-    if (const ChunkId waiting = overflow_.Next({}); waiting && overflow_.Erase(waiting)) Look(waiting);
+    unseen_.Erase(chunk);
+    if (const ChunkId waiting = overflow_.Next({}); waiting && overflow_.Erase(waiting))
+      looks_.push_back(waiting);
     evaluate_(chunk);
   }
 }
 
 void RepairScanner::RunScan(std::deque<Scanning>* scans) {
   if (scans->empty()) return;
-  Scanning scan = scans->front();
-  const std::vector<ChunkId> page = scan.server ? ChunksOfServer(meta_, scan.server, scan.cursor, kStep)
-                                                : AllChunks(meta_, scan.cursor, kStep);
-  if (!page.empty()) scans->front().cursor = page.back();
-  for (ChunkId chunk : page) evaluate_(WholeChunkOf(chunk));
-  scan.again = scans->front().again;
+  for (const ChunkId chunk : scans->front().cursor.NextPage(meta_, kStep)) evaluate_(WholeChunkOf(chunk));
+  Scanning scan = std::move(scans->front());
   scans->pop_front();
-  if (page.size() == kStep) {
-    scan.cursor = page.back();
-    scan.seen += kStep;
-    scans->push_back(scan);
-  } else if (scan.again) {
-    scans->push_back({scan.server, ChunkId{}});
-  }
+  scan.seen += kStep;
+  if (!scan.cursor.done()) return scans->push_back(std::move(scan));
+  scanned_all_ |= !scan.cursor.server();
+  if (scan.again) scans->push_back({ChunkCursor(scan.cursor.server())});
 }
 
 uint64_t RepairScanner::ChunksLeft() const {
   uint64_t left = 0;
   for (const auto* scans : {&down_scans_, &server_scans_, &whole_scan_}) {
     for (const Scanning& scan : *scans) {
-      const ServerInfo* server = servers_.Find(scan.server);
+      const ServerInfo* server = servers_.Find(scan.cursor.server());
       const uint64_t all = server != nullptr ? server->chunks() : CountersOf(meta_).chunks;
       left += all - std::min(all, scan.seen) + (scan.again ? all : 0);
     }
@@ -82,6 +75,8 @@ uint64_t RepairScanner::ChunksLeft() const {
 void RepairScanner::RunScans() {
   RunScan(down_scans_.empty() ? &server_scans_ : &down_scans_);
   RunScan(&whole_scan_);
+  if (walks_.done()) return;
+  for (const ChunkId chunk : walks_.NextPage(meta_, kStep)) evaluate_(chunk);
 }
 
 }  // namespace cairn::master

@@ -1,17 +1,16 @@
 // Decides which chunks the repair loop evaluates next: single chunks that changed, the chunks of a server,
-// and a pass over all chunks.
+// those under a changed policy, and a pass over all chunks.
 //
 // Thread-safety: core thread only.
 #pragma once
 
 #include <deque>
 #include <functional>
-#include <unordered_set>
 #include <utility>
 
 #include "common/chunk_set.h"
 #include "master/servers/server_registry.h"
-#include "master/store/meta_store.h"
+#include "master/state/chunks/governed_chunks.h"
 
 namespace cairn::master {
 
@@ -26,13 +25,14 @@ class RepairScanner {
   void Look(ChunkId chunk);
   // Queues the chunks of a server; zero: all chunks.
   void Scan(ServerId server);
+  void ScanBelow(InodeId top) { top == kRootInode ? Scan({}) : walks_.Add(top); }
 
   // One step each.
   void RunLooks();
   void RunScans();
 
   bool scanning() const {
-    return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || looking();
+    return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || scanning_below() || looking();
   }
   bool looking() const { return !looks_.empty(); }
   // What is queued is likely to lack a copy.
@@ -41,12 +41,15 @@ class RepairScanner {
   uint64_t ChunksLeft() const;
   bool scanning_all() const { return !whole_scan_.empty(); }
   // A pass over all chunks is queued and has not begun.
-  bool all_ahead() const { return scanning_all() && !whole_scan_.front().cursor; }
+  bool all_ahead() const { return scanning_all() && !whole_scan_.front().cursor.position(); }
+  bool scanning_below() const { return !walks_.done(); }
+  // Except for unseen(), every chunk was evaluated in this term, and again after a server of it went down.
+  bool caught_up() const { return scanned_all_ && down_scans_.empty(); }
+  const ChunkSet& unseen() const { return unseen_; }
 
  private:
   struct Scanning {
-    ServerId server;  // zero: all chunks
-    ChunkId cursor;
+    ChunkCursor cursor;
     bool again = false;  // something changed behind the cursor
     uint64_t seen = 0;
   };
@@ -57,12 +60,14 @@ class RepairScanner {
   const ServerRegistry& servers_;
   const std::function<void(ChunkId)> evaluate_;
   std::deque<ChunkId> looks_;
-  std::unordered_set<ChunkId> looking_;
   ChunkSet overflow_;  // empty unless looks_ is full
+  ChunkSet unseen_;    // in either
   // The chunks of these servers, in turns. What one that is down had lacks a copy, so they come first.
   std::deque<Scanning> down_scans_;
   std::deque<Scanning> server_scans_;
   std::deque<Scanning> whole_scan_;  // all chunks; at most one
+  bool scanned_all_ = false;
+  PolicyWalks walks_;
 };
 
 }  // namespace cairn::master

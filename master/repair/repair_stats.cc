@@ -1,5 +1,7 @@
 #include "master/repair/repair_stats.h"
 
+#include <algorithm>
+
 namespace cairn::master {
 
 void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
@@ -25,16 +27,18 @@ void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
   }
 }
 
-std::optional<RepairStats::Position> RepairStats::Begin() const {
-  return unhealthy_.empty() ? std::nullopt : Next({unhealthy_.begin()->first, ChunkId{}});
+ChunkId RepairStats::Next(bool Health::* trait, ChunkId after) const {
+  ChunkId lowest;
+  for (const auto& [health, chunks] : unhealthy_) {
+    const ChunkId next = health.*trait ? chunks.Next(after) : ChunkId{};
+    if (next && (!lowest || next < lowest)) lowest = next;
+  }
+  return lowest;
 }
 
-std::optional<RepairStats::Position> RepairStats::Next(const Position& after) const {
-  for (auto it = unhealthy_.lower_bound(after.health); it != unhealthy_.end(); ++it) {
-    if (const ChunkId chunk = it->second.Next(it->first == after.health ? after.chunk : ChunkId{}))
-      return Position{it->first, chunk};
-  }
-  return std::nullopt;
+bool RepairStats::Has(bool Health::* trait, ChunkId chunk) const {
+  return std::ranges::any_of(
+      unhealthy_, [&](const auto& each) { return each.first.*trait && each.second.Contains(chunk); });
 }
 
 void RepairStats::MeasureSpeed(int64_t now_ns, bool copying) {

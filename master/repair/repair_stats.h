@@ -4,9 +4,7 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
-#include <optional>
 
 #include "common/chunk_set.h"
 #include "common/ids.h"
@@ -46,18 +44,16 @@ class RepairStats {
     bool stuck = false;
     bool damaged = false;
     bool misplaced = false;
+    bool weakened = false;  // below its policy, even if the servers that are down return
+    bool may_be_lost = false;
     PolicyRule violated = PolicyRule::kNone;
 
     auto operator<=>(const Health&) const = default;
   };
-  struct Position {
-    Health health;
-    ChunkId chunk;
-  };
 
-  // Walks the unhealthy chunks: those below their quorum first, then those below their policy.
-  std::optional<Position> Begin() const;
-  std::optional<Position> Next(const Position& after) const;
+  // The lowest chunk above `after` with this trait; zero: none.
+  ChunkId Next(bool Health::* trait, ChunkId after) const;
+  bool Has(bool Health::* trait, ChunkId chunk) const;
 
   // Replaces what was counted for the chunk.
   void SetHealth(ChunkId chunk, const Health& health);
@@ -75,7 +71,7 @@ class RepairStats {
   RepairCounters counters() const;
 
  private:
-  std::map<Health, ChunkSet, std::greater<>> unhealthy_;  // no set is empty
+  std::map<Health, ChunkSet> unhealthy_;  // no set is empty
   RepairCounters counters_;
   // Speed of copying: bytes and the time in which something ran, halved now and then so that it follows.
   int64_t measured_ns_ = 0;

@@ -1,8 +1,8 @@
-// RepairManager: carrying out one plan, from taking its places to giving them back.
+#include "master/repair/repair_steps.h"
+
 #include <algorithm>
 #include <tuple>
 
-#include "common/backoff.h"
 #include "common/log.h"
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/chunk_history.h"
@@ -12,7 +12,6 @@
 #include "master/chunks/reconfigure_op.h"
 #include "master/log/id_allocator.h"
 #include "master/repair/copy_slots.h"
-#include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
 #include "master/repair/stripes.h"
 #include "master/runtime/operation.h"
@@ -25,12 +24,13 @@
 #include "master/servers/server_registry.h"
 #include "master/servers/spare_room.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/replica_sets.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
 namespace {
 
-constexpr int64_t kRetryMaxNanos = 60 * kNanosPerSecond;
+constexpr uint32_t kMostSmallCopies = 2048;  // they cost the master's time, which does not grow with the disks
 constexpr uint64_t kLongestMoveSeconds = 120;
 constexpr int64_t kReserveNanos = 10 * kNanosPerSecond;  // clients buffer what is written meanwhile
 
@@ -68,14 +68,60 @@ class HoldInodeOp final : public Operation {
 
 }  // namespace
 
-RepairManager::Places RepairManager::PlacesFor(const RepairPlan& plan, uint64_t length) const {
+RepairSteps::RepairSteps(const Deps& deps, Loop loop)
+    : deps_(deps), loop_(std::move(loop)), limits_(ServerCopySlots(deps_.options, 1), MaxRepairs()) {}
+
+uint32_t RepairSteps::MaxRepairs() const { return ClusterCopySlots(deps_.options, deps_.servers); }
+
+void RepairSteps::SetLimits() {
+  const uint32_t slots = MaxRepairs();
+  limits_.SetClusterLimit(slots);
+  limits_.SetMostRunning(deps_.options.max_repairs ? UINT32_MAX : slots + kMostSmallCopies);
+  for (const auto& [id, server] : deps_.servers.all()) limits_.SetServerLimit(id, ServerCopySlots(deps_.options, WorkingDisks(server)));
+}
+
+void RepairSteps::Tick() {
+  SetLimits();
+  MeasureCopies();
+  AbandonHungCopies();
+  loop_.stats.MeasureSpeed(deps_.time.now(), limits_.running() > 0);
+  std::erase_if(reserved_until_,
+                [&](const auto& entry) { return entry.second <= deps_.time.now(); });  // of files that are gone
+}
+
+bool RepairSteps::Reserved(InodeId inode) const {
+  const auto found = reserved_until_.find(inode);
+  return found != reserved_until_.end() && deps_.time.now() < found->second;
+}
+
+void RepairSteps::Claim(ChunkId chunk) {
+  busy_.Insert(chunk);
+  loop_.queue.Remove(chunk);
+}
+
+void RepairSteps::Release(ChunkId chunk) {
+  busy_.Erase(chunk);
+  loop_.look(chunk);
+}
+
+void RepairSteps::Park(ChunkId chunk, const RepairPlan& plan, uint64_t length) {
+  const Places places = PlacesFor(plan, length);
+  loop_.queue.Park(chunk, limits_.Full(places.servers, places.weight), places.weight);
+}
+
+void RepairSteps::AbandonPacedCopy(ChunkId chunk) {
+  if (const auto copy = copies_.find(chunk); copy != copies_.end() && copy->second.places.limits == &limits_)
+    deps_.commander.Abandon(copy->second.call, Status(StatusCode::kCancelled, "a writer waits for it, so it starts again at full speed"));
+}
+
+RepairSteps::Places RepairSteps::PlacesFor(const RepairPlan& plan, uint64_t length) const {
   Places places{.servers = {}, .weight = RepairLimits::WeightOf(length)};
   if (plan.action == RepairAction::kConfigure) {
     places.weight = 1;
   } else {
     // The least busy source; a server that is being emptied should not have to send everything itself.
     const auto cost = [this](ServerId source) {
-      return std::tuple(peers_.Hung(source), peers_.Suspect(source), limits_.Taken(source) / (limits_.Limit(source) + 1.0));
+      return std::tuple(loop_.peers.Hung(source), loop_.peers.Suspect(source), limits_.Taken(source) / (limits_.Limit(source) + 1.0));
     };
     const auto least = [&](ServerId a, ServerId b) { return cost(a) < cost(b); };
     const bool batched = length <= kSmallChunkBytes && plan.bytes_per_second == 0 && deps_.options.repair_bytes_per_second == 0;
@@ -85,16 +131,16 @@ RepairManager::Places RepairManager::PlacesFor(const RepairPlan& plan, uint64_t 
   return places;
 }
 
-bool RepairManager::InUse(ChunkId chunk, InodeId inode) { return deps_.scheduler.inodes().Locked(inode) || deps_.deletes.Concerns(chunk); }
+bool RepairSteps::InUse(ChunkId chunk, InodeId inode) { return deps_.scheduler.inodes().Locked(inode) || deps_.deletes.Concerns(chunk); }
 
-void RepairManager::AbandonHungCopies() {
+void RepairSteps::AbandonHungCopies() {
   std::vector<std::pair<uint64_t, ServerId>> calls;
   for (const auto& [chunk, copy] : copies_) {
     const ServerId target = copy.places.servers.front();
     const ServerId source = copy.places.servers.back();
-    if (peers_.Hung(target)) {
+    if (loop_.peers.Hung(target)) {
       calls.emplace_back(copy.call, target);
-    } else if (copy.places.limits != &hung_limits_ && peers_.Hung(source)) {
+    } else if (copy.places.limits != &hung_limits_ && loop_.peers.Hung(source)) {
       calls.emplace_back(copy.call, source);
     }
   }
@@ -102,7 +148,7 @@ void RepairManager::AbandonHungCopies() {
     deps_.commander.Abandon(call, Status(StatusCode::kCancelled, "the disk of " + ToString(server) + " does not respond"));
 }
 
-void RepairManager::MeasureCopies() {
+void RepairSteps::MeasureCopies() {
   CopySpeedMeter::Load load{.small_copies = limits_.running(), .beside_clients = ClientsAreServed(deps_.servers)};
   std::map<ServerId, size_t> incoming;
   for (const auto& [chunk, copy] : copies_) {
@@ -114,16 +160,16 @@ void RepairManager::MeasureCopies() {
   speed_.EndPeriod(deps_.time.now(), load);
 }
 
-CopySpeed RepairManager::copy_speed() const {
+CopySpeed RepairSteps::copy_speed() const {
   CopySpeed speed = speed_.speed();
   speed.disks_per_server = std::max(1U, ServerCopySlots(deps_.options, kMostCopySlots));
   speed.disks_per_cluster = std::max(1U, MaxRepairs());
   return speed;
 }
 
-bool RepairManager::Preserve(ChunkId chunk, const proto::ChunkRecord& record) {
+bool RepairSteps::Preserve(ChunkId chunk, const proto::ChunkRecord& record) {
   const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk);
-  if (procedure == nullptr || deps_.time.now() < PauseOf(chunk)) return false;
+  if (procedure == nullptr || deps_.time.now() < loop_.attempts.PauseOf(chunk)) return false;
   const replication::Copies best = procedure->Survivors();
   // After a restore, copies outside the configuration vote on what came later. One made here would vote a second time.
   const bool later = best.stamp.epoch.value() > record.epoch() && !deps_.forgotten.KnowsLastEpoch(chunk, record);
@@ -132,27 +178,27 @@ bool RepairManager::Preserve(ChunkId chunk, const proto::ChunkRecord& record) {
   as_sealed.set_state(proto::CHUNK_SEALED);
   *as_sealed.mutable_sealed() = ToProto(best.stamp);
   as_sealed.set_length(best.length);
-  ChunkFacts facts = FactsOf(chunk, as_sealed);
+  ChunkFacts facts = loop_.assessor.FactsOf(chunk, as_sealed);
   facts.recovering = facts.seal_is_last = false;
   for (MemberFacts& member : facts.members) {  // members are left alone: their stamps decide the recovery
     const bool holds = deps_.servers.IsUp(member.server) && std::ranges::count(best.servers, member.server) > 0;
     member.condition = holds ? ReplicaCondition::kCurrent : ReplicaCondition::kDown;
   }
-  RepairPlan plan = PlanOf(facts);
+  RepairPlan plan = loop_.assessor.PlanOf(facts);
   if ((plan.action != RepairAction::kCopySpare && plan.action != RepairAction::kReplace) || plan.wish) return false;
   if (std::ranges::count(facts.spares, plan.target) > 0 || plan.valid_copies + facts.spares.size() >= facts.replicas) return false;
   plan.action = RepairAction::kCopySpare;
   return Execute(chunk, as_sealed, plan);
 }
 
-bool RepairManager::Execute(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, Waiter waiter) {
+bool RepairSteps::Execute(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, Waiter waiter) {
   const InodeId inode(record.inode());
   const bool spare = plan.action == RepairAction::kCopySpare;  // changes nothing that others rely on
   if (record.state() != proto::CHUNK_SEALED || (InUse(chunk, inode) && !spare) || plan.sources.empty()) return false;
   Places places = PlacesFor(plan, record.length());
-  const bool slow = plan.action != RepairAction::kConfigure && peers_.TooSlow(plan.target);
-  const bool hold = waiter == Waiter::kLoweredWriter && !slow && !spare && awaited_ < MaxRepairs();
-  if (peers_.NeedsHungServer(plan)) {
+  const bool slow = plan.action != RepairAction::kConfigure && loop_.peers.TooSlow(plan.target);
+  const bool hold = waiter == Waiter::kLoweredWriter && !slow && !spare && MayKeepWriterWaiting();
+  if (loop_.peers.NeedsHungServer(plan)) {
     places.limits = &hung_limits_;
     places.weight = std::max(places.weight, RepairLimits::kAlone);
   } else if (hold) {
@@ -166,8 +212,7 @@ bool RepairManager::Execute(ChunkId chunk, const proto::ChunkRecord& record, con
   } else if (!places.limits->Start(places.servers, places.weight)) {
     return false;
   }
-  busy_.insert(chunk);
-  queue_.Remove(chunk);
+  Claim(chunk);
   if (plan.action == RepairAction::kConfigure) {
     Replace(chunk, plan, places);
   } else {
@@ -176,15 +221,16 @@ bool RepairManager::Execute(ChunkId chunk, const proto::ChunkRecord& record, con
   return true;
 }
 
-RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, ServerId to,
+RepairSteps::MoveStart RepairSteps::Move(ChunkId chunk, ServerId from, ServerId to,
                                              const std::string& reason, const MovePace& pace,
                                              std::function<void(bool)> done) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (!record || busy_.contains(chunk) || record->pending_epoch() != 0 ||
-      deps_.reconfigurations.AtWork(chunk) || !deps_.room.MayBorrow(to, BytesPerMember(*record)) ||
-      refusing_.Waiting(to, deps_.time.now()) != nullptr || peers_.Hung(to) || PlanOf(chunk, *record).action != RepairAction::kNothing) {
+  if (!record || busy_.Contains(chunk) || record->pending_epoch() != 0 ||
+      deps_.reconfigurations.AtWork(chunk) || loop_.attempts.targets().Waiting(to, deps_.time.now()) != nullptr || loop_.peers.Hung(to)) {
     return MoveStart::kNotNow;
   }
+  const ChunkFacts facts = loop_.assessor.FactsOf(chunk, *record);
+  if (!loop_.assessor.HasRoomForMove(to, facts) || loop_.assessor.PlanOf(facts).action != RepairAction::kNothing) return MoveStart::kNotNow;
   RepairPlan plan;
   plan.action = RepairAction::kReplace;
   plan.wish = true;
@@ -210,7 +256,7 @@ RepairManager::MoveStart RepairManager::Move(ChunkId chunk, ServerId from, Serve
   return MoveStart::kStarted;
 }
 
-void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan,
+void RepairSteps::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan,
                                const Places& places) {
   proto::ChunkCommand command;
   command.set_chunk(chunk.value());
@@ -221,8 +267,7 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
   *sync->mutable_base() = record.sealed();
   sync->set_length(record.length());
   if (record.has_lineage()) *sync->mutable_lineage() = record.lineage();
-  if (family_targets_.size() >= deps_.options.repair_queue_capacity) family_targets_.clear();
-  if (record.lineage().family() != 0) family_targets_[record.lineage().family()] = plan.target;
+  loop_.assessor.OnCopyStarted(record, plan.target);
   const bool awaited = places.limits == nullptr;
   const uint64_t limit = awaited ? 0 : deps_.options.repair_bytes_per_second;
   sync->set_rate_bytes_per_s(limit == 0 || plan.bytes_per_second == 0 ? std::max(limit, plan.bytes_per_second)
@@ -238,8 +283,8 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
   deps_.history.Add(chunk, deps_.time.wall(),
                     "sync of " + ToString(plan.target) + " to " + ToString(FromProto(record.sealed())) + " from " +
                         ToString(first) + ": " + plan.reason);
-  peers_.OnCopyStarted(plan.target, record.length());
-  const int64_t deadline_ns = deps_.time.now() + peers_.CopyTimeoutNanos(plan.target, sync->rate_bytes_per_s());
+  loop_.peers.OnCopyStarted(plan.target, record.length());
+  const int64_t deadline_ns = deps_.time.now() + loop_.peers.CopyTimeoutNanos(plan.target, sync->rate_bytes_per_s());
   if (IsCoded(record)) {
     proto::ChunkCommand fetch = ColdOrder(proto::ColdCommand::FETCH, record, deps_.stripes.Locate(chunk), Epoch(sync->epoch()), sync->urgency());
     fetch.mutable_cold()->set_position(plan.position);
@@ -250,14 +295,16 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
     }
     command = std::move(fetch);
   }
-  deps_.room.Take(plan.target, BytesPerMember(record));
+  const uint64_t room = StoredBytesPerMember(record);
+  deps_.room.BeginCopy(plan.target, room);
   if (const ServerInfo* target = deps_.servers.Find(plan.target); target->mixed)
-    deps_.commander.TellClass(target, plan.coded ? FragmentId(chunk, plan.position) : chunk, FactsOf(chunk, record).storage_class);
+    deps_.commander.TellClass(target, plan.coded ? FragmentId(chunk, plan.position) : chunk, loop_.assessor.FactsOf(chunk, record).storage_class);
   const uint64_t call = deps_.commander.Send(
       plan.target, std::move(command), deadline_ns,
-      [this, chunk, plan, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {
+      [this, chunk, plan, room, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {
         const RunningCopy copy = std::move(copies_.extract(chunk).mapped());
-        peers_.OnCopyEnded(plan.target, copy.bytes);
+        deps_.room.EndCopy(plan.target, room);
+        loop_.peers.OnCopyEnded(plan.target, copy.bytes);
         if (outcome.status.ok() && !copy.rate_limited)
           copy.bytes <= kSmallChunkBytes ? speed_.CountSmall() : speed_.CountLarge(outcome.bytes_transferred);
         OnCopied(chunk, sealed, plan, copy.places, outcome);
@@ -265,14 +312,14 @@ void RepairManager::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, 
   copies_[chunk] = {call, record.length(), places, own_rate};
 }
 
-void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome) {
+void RepairSteps::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome) {
   CountTransfer(chunk, plan.target, outcome);
-  if (plan.wish) stats_.CountMovedBytes(outcome.bytes_transferred);
-  if (outcome.refused_here) refusing_.Refused(plan.target, outcome.status.message(), deps_.time.now());
+  if (plan.wish) loop_.stats.CountMovedBytes(outcome.bytes_transferred);
+  if (outcome.refused_here) loop_.attempts.targets().Refused(plan.target, outcome.status.message(), deps_.time.now());
   if (!outcome.status.ok()) {
     CAIRN_LOG(Warning, "sync of chunk {} to {} failed: {}", ToString(chunk), ToString(plan.target), outcome.status.ToString());
     const StatusCode code = outcome.status.code();
-    if (code == StatusCode::kTimeout) peers_.OnTimeout(places.servers.back());
+    if (code == StatusCode::kTimeout) loop_.peers.OnTimeout(places.servers.back());
     // A source that could not give the bytes may be the one that is wrong.
     if (code == StatusCode::kCorrupt || code == StatusCode::kStaleReplica || code == StatusCode::kUnknownChunk) {
       deps_.evidence.ForgetSpares(chunk);
@@ -283,16 +330,16 @@ void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan,
     if (now) deps_.stripes.ForgetSpares(chunk, *now);
     const bool changed = now && (now->state() == proto::CHUNK_OPEN || FromProto(now->sealed()) != stamp);
     Finish(chunk, places, false, changed && plan.action != RepairAction::kCopySpare);
-    if (const auto tried = attempts_.find(chunk); tried != attempts_.end()) {
-      tried->second.corrupt = code == StatusCode::kCorrupt;
-      if (code == StatusCode::kCancelled && !outcome.answered) tried->second.not_before_ns = 0;  // abandoned here
+    if (RepairAttempts::Failure* tried = loop_.attempts.Find(chunk)) {
+      tried->corrupt = code == StatusCode::kCorrupt;
+      if (code == StatusCode::kCancelled && !outcome.answered) tried->not_before_ns = 0;  // abandoned here
     }
     return;
   }
-  refusing_.Forget(plan.target);
+  loop_.attempts.targets().Forget(plan.target);
   if (plan.coded) {
     return deps_.stripes.Record(chunk, stamp, plan, [this, chunk, places, moved = plan.wish](bool recorded) {
-      if (recorded) moved ? stats_.CountMovedChunk() : stats_.CountRepairedChunk();
+      if (recorded) moved ? loop_.stats.CountMovedChunk() : loop_.stats.CountRepairedChunk();
       Finish(chunk, places, recorded);
     });
   }
@@ -304,11 +351,11 @@ void RepairManager::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan,
   }
   deps_.audit.Clear(chunk, plan.target);
   const bool recorded = deps_.audit.AddCarrier(chunk, stamp, plan.target);
-  if (recorded) stats_.CountRepairedChunk();
+  if (recorded) loop_.stats.CountRepairedChunk();
   Finish(chunk, places, recorded);
 }
 
-void RepairManager::Replace(ChunkId chunk, const RepairPlan& plan, const Places& places) {
+void RepairSteps::Replace(ChunkId chunk, const RepairPlan& plan, const Places& places) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || record->state() != proto::CHUNK_SEALED || deps_.reconfigurations.AtWork(chunk)) {
     Finish(chunk, places, false);  // changed meanwhile; the copy is surplus, and erased as such
@@ -332,7 +379,7 @@ void RepairManager::Replace(ChunkId chunk, const RepairPlan& plan, const Places&
   request.give_up_ns = deps_.time.now() + deps_.options.write_timeout_ms * kNanosPerMilli;
   deps_.reconfigurations.Start(std::move(request), [this, chunk, plan, places](const Status& status) {
     if (status.ok()) {
-      plan.wish ? stats_.CountMovedChunk() : stats_.CountRepairedChunk();
+      plan.wish ? loop_.stats.CountMovedChunk() : loop_.stats.CountRepairedChunk();
     } else {
       CAIRN_LOG(Warning, "replacement of a member of chunk {} failed: {}", ToString(chunk),
                 status.ToString());
@@ -341,8 +388,8 @@ void RepairManager::Replace(ChunkId chunk, const RepairPlan& plan, const Places&
   });
 }
 
-void RepairManager::Finish(ChunkId chunk, const Places& places, bool ok, bool overtaken) {
-  busy_.erase(chunk);
+void RepairSteps::Finish(ChunkId chunk, const Places& places, bool ok, bool overtaken) {
+  busy_.Erase(chunk);
   if (places.limits == nullptr) {
     --awaited_;
   } else {
@@ -356,32 +403,24 @@ void RepairManager::Finish(ChunkId chunk, const Places& places, bool ok, bool ov
   if (auto move = move_done_.find(chunk); move != move_done_.end()) {
     auto done = std::move(move->second);
     move_done_.erase(move);
-    Look(chunk);
-    PumpAt(deps_.time.now());  // first, so that repairs and drains are offered the slot before the next move
+    loop_.look(chunk);
+    loop_.pump_soon();  // first, so that repairs and drains are offered the slot before the next move
     done(ok);
     return;  // nothing to retry: the chunk lacks nothing
   }
   if (ok) {
-    attempts_.erase(chunk);
-    Look(chunk);
+    loop_.attempts.Forget(chunk);
+    loop_.look(chunk);
   } else {
-    Attempts& attempts = attempts_[chunk];
-    attempts.overtaken = overtaken;
-    attempts.target = overtaken || places.servers.empty() ? ServerId{} : places.servers.front();
-    if (!places.servers.empty() && refusing_.Waiting(places.servers.front(), deps_.time.now()) != nullptr) {
-      // Another one may take it. Not when the target's pause is over: the pauses of both double, and could end together again and again.
-      attempts.not_before_ns = deps_.time.now() + kElsewhereNanos;
-    } else {
-      attempts.not_before_ns = deps_.time.now() + Backoff{kRetryBaseNanos, kRetryMaxNanos}.After(attempts.failed++);
-    }
-    queue_.Add(chunk, 0, attempts.not_before_ns);
+    const ServerId target = places.servers.empty() ? ServerId{} : places.servers.front();
+    loop_.queue.Add(chunk, 0, loop_.attempts.OnFailed(chunk, target, overtaken, deps_.time.now()));
   }
-  if (places.weight >= RepairLimits::kAlone && ok) return Pump();
-  PumpAt(deps_.time.now());
+  if (places.weight >= RepairLimits::kAlone && ok) return loop_.pump();
+  loop_.pump_soon();
 }
 
-void RepairManager::CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome) {
-  stats_.CountTransfer(outcome.bytes_transferred, outcome.bytes_differing);
+void RepairSteps::CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome) {
+  loop_.stats.CountTransfer(outcome.bytes_transferred, outcome.bytes_differing);
   deps_.history.Add(chunk, deps_.time.wall(),
                     "sync of " + ToString(server) + ": " + outcome.status.ToString() + ", " +
                         std::to_string(outcome.bytes_transferred) + " bytes sent, " + std::to_string(outcome.bytes_differing) +

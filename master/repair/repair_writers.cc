@@ -1,4 +1,4 @@
-// RepairManager: members that are taken back into a chunk while its writer goes on.
+// RepairWriters: members that are taken back into a chunk while its writer goes on.
 //
 // A server that was away for a moment is left out by the writers that met it. Until it is back in their epochs the next failure stops them.
 // Only the writer may begin this, because only it knows whether it has begun the chunk, and whether a seal is on its way here: a chunk
@@ -13,15 +13,13 @@
 #include <algorithm>
 
 #include "common/log.h"
-#include "master/chunks/delete_procedure.h"
 #include "master/chunks/next_members.h"
 #include "master/chunks/reconfigurations.h"
-#include "master/repair/repair_manager.h"
+#include "master/repair/repair_writers.h"
 #include "master/repair/replica_audit.h"
 #include "master/runtime/round_clock.h"
-#include "master/runtime/scheduler.h"
-#include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/sessions/lease_broker.h"
 #include "master/sessions/lease_table.h"
 #include "master/state/chunk_queries.h"
 #include "master/store/meta_store.h"
@@ -35,7 +33,7 @@ constexpr int64_t kGiveUpNanos = 2 * kNanosPerSecond;
 
 }  // namespace
 
-Status RepairManager::EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const {
+Status RepairWriters::EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& record, const RollCall* roll) const {
   uint32_t up = 0;
   uint32_t current = 0;
   std::string away;
@@ -60,25 +58,24 @@ Status RepairManager::EnoughToWrite(ChunkId chunk, const proto::ChunkRecord& rec
                                      " confirmations required for chunk " + ToString(chunk) + " (" + away + "); start those servers or add others"};
 }
 
-Status RepairManager::AdmitWriter(ChunkId chunk, const RollCall& roll) {
-  const auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (!record) return Status::Ok();
-  const Status enough_up = EnoughToWrite(chunk, *record, nullptr);
-  if (enough_up.ok()) return EnoughToWrite(chunk, *record, &roll);
-  RepairForWriter(chunk, *record);
-  return enough_up;
+bool RepairWriters::WorthLowering(ChunkId chunk, const proto::ChunkRecord& record) {
+  proto::ChunkRecord as_sealed = record;
+  as_sealed.set_state(proto::CHUNK_SEALED);
+  as_sealed.clear_carriers();
+  for (uint32_t member : record.members()) as_sealed.add_carriers(member);
+  const RepairPlan plan = assessor_.PlanOf(chunk, as_sealed);
+  if (plan.action == RepairAction::kNothing || plan.action == RepairAction::kWait || peers_.NeedsHungServer(plan)) return false;
+  return plan.action == RepairAction::kConfigure || !peers_.TooSlow(plan.target);  // that one when its writer is behind it
 }
 
-void RepairManager::RepairForWriter(ChunkId chunk, const proto::ChunkRecord& record) {
-  if (const auto copy = copies_.find(chunk); copy != copies_.end() && copy->second.places.limits == &limits_)
-    deps_.commander.Abandon(copy->second.call, Status(StatusCode::kCancelled, "a writer waits for it, so it starts again at full speed"));
-  if (hold_.over() && !busy_.contains(chunk) && deps_.time.now() >= PauseOf(chunk)) {
-    const RepairPlan plan = PlanOf(chunk, record);
-    if (plan.action != RepairAction::kWait && plan.action != RepairAction::kNothing) Execute(chunk, record, plan, Waiter::kBlockedWriter);
-  }
+void RepairWriters::LowerWriter(const proto::ChunkRecord& record) {
+  const InodeId inode(record.inode());
+  const SessionId writer = deps_.leases.Writer(inode);
+  if (!writer || !steps_.MayKeepWriterWaiting()) return;
+  deps_.broker.SendRecalls(deps_.leases.RecallOne(inode, writer, LeaseMode::kNone, false, deps_.time.now()));
 }
 
-Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back,
+Status RepairWriters::TakeBack(ChunkId chunk, uint32_t expected, const std::vector<ServerId>& back,
                                std::function<void(const Status&)> done) {
   const auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || record->state() != proto::CHUNK_OPEN || record->writer_lease() == 0)
@@ -86,8 +83,7 @@ Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vect
   const InodeId inode(record->inode());
   const HeldLease* held = deps_.leases.Find(inode, SessionId(record->writer_session()));
   if (held == nullptr || held->recalled) return {StatusCode::kBusy, "its lease is being given back"};
-  if (busy_.contains(chunk) || deps_.scheduler.inodes().Locked(inode) || deps_.deletes.Concerns(chunk) ||
-      deps_.reconfigurations.AtWork(chunk)) {
+  if (steps_.busy().Contains(chunk) || steps_.InUse(chunk, inode) || deps_.reconfigurations.AtWork(chunk)) {
     return {StatusCode::kBusy, "something else is under way with chunk " + ToString(chunk)};
   }
   for (ServerId server : back) {
@@ -95,9 +91,9 @@ Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vect
       return {StatusCode::kInvalidArgument, ToString(server) + " is no member of chunk " + ToString(chunk)};
     if (!deps_.servers.IsUp(server)) return {StatusCode::kBusy, deps_.servers.DownReason(server, deps_.time.now())};
   }
+  writers_limits_.SetClusterLimit(steps_.MaxRepairs());
   if (!writers_limits_.Start(back, 1)) return {StatusCode::kBusy, "others are being taken back"};
-  busy_.insert(chunk);
-  queue_.Remove(chunk);
+  steps_.Claim(chunk);
   ReconfigureRequest request;
   request.chunk = chunk;
   request.purpose = replication::ReconfigurePurpose::kLiveWriter;
@@ -106,11 +102,10 @@ Status RepairManager::TakeBack(ChunkId chunk, uint32_t expected, const std::vect
   request.give_up_ns = deps_.time.now() + kGiveUpNanos;
   request.reason = "its writer takes " + ToString(back.front()) + (back.size() > 1 ? " and others" : "") + " back";
   deps_.reconfigurations.Start(std::move(request), [this, chunk, back, done = std::move(done)](const Status& status) {
-    busy_.erase(chunk);
+    steps_.Release(chunk);
     writers_limits_.Finish(back, 1);
     if (!status.ok()) CAIRN_LOG(Warning, "chunk {} goes on without {}: {}", ToString(chunk), ToString(back.front()), status.ToString());
     done(status);
-    Look(chunk);
   });
   return Status::Ok();
 }

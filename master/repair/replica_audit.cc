@@ -71,7 +71,7 @@ RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
           [this](ServerId server, ChunkId chunk) {
             if (ShouldHave(server, chunk)) Ask(WholeChunkOf(chunk), server);
           },
-      .congested = std::bind_front(&ReplicaAudit::Congested, this),
+      .congested = [this](ServerId server) { return Congested(server) || deps_.spares_wait(server); },
       .usable =
           [this](ServerId server) {
             deps_.servers.Find(server)->reported = true;
@@ -81,9 +81,13 @@ RangeComparison::Hooks ReplicaAudit::ComparisonHooks() {
   };
 }
 
-bool ReplicaAudit::Congested(ServerId server) const {
-  const auto asked = unknown_.find(server);
-  return asked != unknown_.end() && asked->second.size() >= kMaxAsked;
+bool ReplicaAudit::Congested(ServerId server) const { return Unanswered(server) >= kMaxAsked; }
+
+bool ReplicaAudit::Unsure(ServerId id) const {
+  const auto report = reports_.find(id);
+  if (report == reports_.end()) return false;
+  const ServerInfo& server = *deps_.servers.Find(id);
+  return report->second.outdated || (server.lost_disk() && (!server.reported || comparison_.Running(id)));
 }
 
 uint64_t ReplicaAudit::ReplicasToCompare() const {
@@ -110,7 +114,8 @@ void ReplicaAudit::ForgetAnswers(ServerId server) {
 void ReplicaAudit::OnRegistered(ServerId server) {
   ForgetAnswers(server);
   Report& report = reports_[server];
-  report = Report{};
+  report = Report();
+  report.cursor = ChunkCursor(server);
   report.registered = deps_.ids.NextEpoch();
   report.chunks_below = deps_.ids.chunks_next().value();
 }
@@ -126,7 +131,7 @@ void ReplicaAudit::OnDiskFailed(ServerId server) {
   it->second.outdated = true;
   if (!it->second.complete) return;
   it->second.chunks_below = deps_.ids.chunks_next().value();
-  it->second.cursor = ChunkId{};
+  it->second.cursor = ChunkCursor(server);
 }
 
 void ReplicaAudit::OnSealed(ChunkId chunk, ServerId server, Epoch epoch) {
@@ -185,7 +190,7 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
     return;
   }
   if (!IsRecordedCopy(*record, server, info.chunk)) {  // also of a chunk that is being deleted: only its members are told to erase it
-    deps_.repair.OnCopyOutside(server, info, *record);
+    deps_.copy_outside(server, info, *record);
     Postpone(server, info, kSurplusFirstNanos);
     return;
   }
@@ -283,9 +288,7 @@ void ReplicaAudit::Clear(ChunkId chunk, ServerId server) {
 KnownDamage ReplicaAudit::Damage() const {
   KnownDamage damage{.copies = differing_};
   for (const auto& [id, server] : deps_.servers.all()) {
-    const auto report = reports_.find(id);
-    if (report == reports_.end()) continue;
-    if (report->second.outdated || (server.lost_disk() && (!server.reported || comparison_.Running(id)))) damage.unsure.insert(id);
+    if (Unsure(id)) damage.unsure.insert(id);
   }
   return damage;
 }
@@ -570,7 +573,13 @@ void ReplicaAudit::SettleSurplus(const Later& copy, const proto::ChunkRecord& re
   const bool newer = copy.info.accepted > sealed && (more_writes || !converted);
   deps_.forms.OnCopy(copy.server, copy.info, &record);  // the record may have changed its form
   if (!IsSurplusErasable(WholeChunkOf(copy.info.chunk), newer)) {
-    if (converted) deps_.repair.OnCopyOutside(copy.server, copy.info, record);
+    // Repair remembers only so many spares, and this may be the last copy.
+    const auto lacks_it = [&](uint32_t member) { return !deps_.servers.IsUp(ServerId(member)) || Find(copy.info.chunk, ServerId(member)) != nullptr; };
+    if (converted) {
+      deps_.copy_outside(copy.server, copy.info, record);
+    } else if (record.state() != proto::CHUNK_DELETING && copy.info.accepted >= sealed && std::ranges::all_of(record.members(), lacks_it)) {
+      QueryStored(copy.info.chunk, copy.server);
+    }
     const bool soon = copy.discarded && deps_.converting(WholeChunkOf(copy.info.chunk));
     return Postpone(copy.server, copy.info, soon ? kDiscardNanos : kSurplusRetryNanos, copy.discarded);
   }
@@ -589,18 +598,15 @@ bool ReplicaAudit::FindMissing() {
   if (found == reports_.end()) return false;
   const ServerId server = found->first;
   Report& report = found->second;
-  const std::vector<ChunkId> page = ChunksOfServer(deps_.meta, server, report.cursor, kAuditPage);
-  for (ChunkId chunk : page) {
-    report.cursor = chunk;
+  for (ChunkId chunk : report.cursor.NextPage(deps_.meta, kAuditPage)) {
     if (!IsFragment(chunk) && chunk.value() >= report.chunks_below) {
-      report.cursor = FragmentId({}, 0);
-      if (ChunksOfServer(deps_.meta, server, report.cursor, 1).empty()) break;
+      report.cursor = ChunkCursor(server, FragmentId({}, 0));
       return true;
     }
     // A report is as old as its beginning: the server may have been given the chunk since, by a recovery or by its writer.
     if ((report.outdated || !report.seen.contains(chunk)) && ShouldHave(server, chunk)) Ask(WholeChunkOf(chunk), server);
   }
-  if (page.size() < kAuditPage || report.cursor == FragmentId({}, 0)) {
+  if (report.cursor.done()) {
     report.seen = {};
     report.chunks_below = 0;  // done
     report.outdated = false;

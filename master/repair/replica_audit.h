@@ -35,6 +35,7 @@
 #include "master/repair/range_comparison.h"
 #include "master/repair/repair_planner.h"
 #include "master/runtime/slices.h"
+#include "master/state/chunks/chunk_cursor.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::master {
@@ -88,6 +89,9 @@ class ReplicaAudit {
     RepairManager& repair;
     FormAdoption& forms;
     std::function<bool(ChunkId)> converting;
+    // As in DiskAdoption.
+    std::function<void(ServerId, const replication::ReplicaInfo&, const proto::ChunkRecord&)> copy_outside;
+    std::function<bool(ServerId)> spares_wait;
   };
 
   explicit ReplicaAudit(const Deps& deps);
@@ -116,6 +120,9 @@ class ReplicaAudit {
   void Ask(ChunkId chunk, ServerId server);
   // That answer has not come yet.
   bool Unknown(ChunkId chunk, ServerId server) const;
+  size_t Unanswered(ServerId server) const { return unknown_.contains(server) ? unknown_.at(server).size() : 0; }
+  // It has lost a disk, and which replicas went with that is not known yet.
+  bool Unsure(ServerId server) const;
   // Tells the restore report of the file's chunks that most of their members lack, a page at a time.
   void NoteGoneChunksOf(InodeId file, uint64_t first_slot = 0);
   // It may have a copy although it is no member: asked, and the copy is erased once the others are verified.
@@ -157,7 +164,7 @@ class ReplicaAudit {
     uint64_t chunks_below = 0;  // allocated before the report began
     bool complete = false;      // no more messages of it will come
     bool outdated = false;  // a disk failed since: what it says is there may be gone
-    ChunkId cursor;  // of the search for missing ones
+    ChunkCursor cursor;  // of the search for missing ones
   };
   struct Later {
     ServerId server;

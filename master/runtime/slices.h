@@ -14,8 +14,12 @@ namespace cairn::master {
 
 class Slices {
  public:
+  // Beside clients, the work gets a fifth or a half of the time. An idle master does not pause.
+  enum class Pace : uint8_t { kBackground, kUrgent };
+
   // `step` does what takes well below a millisecond, and says whether more is left. All three must outlive this, and this the timers' last call.
-  Slices(const Clock& clock, Timers& timers, std::function<bool()> step) : clock_(clock), timers_(timers), step_(std::move(step)) {}
+  Slices(const Clock& clock, Timers& timers, std::function<bool()> step, Pace pace = Pace::kBackground)
+      : clock_(clock), timers_(timers), step_(std::move(step)), pause_ns_(pace == Pace::kUrgent ? kSliceNanos : kPauseNanos) {}
   Slices(const Slices&) = delete;
   Slices& operator=(const Slices&) = delete;
 
@@ -36,7 +40,7 @@ class Slices {
       if (timers_.RoundIsSpent()) break;
     }
     paused_ = true;
-    timers_.At(clock_.NowNanos() + kPauseNanos, [this] {
+    timers_.At(clock_.NowNanos() + (timers_.idle() ? 1 : pause_ns_), [this] {  // never in this round
       paused_ = false;
       Slice();
     });
@@ -45,6 +49,7 @@ class Slices {
   const Clock& clock_;
   Timers& timers_;
   const std::function<bool()> step_;
+  const int64_t pause_ns_;
   bool paused_ = false;
 };
 

@@ -21,6 +21,10 @@ class Timers {
   // True if what can wait belongs into a timer.
   bool RoundIsSpent() const { return budget_ != nullptr && budget_->spent(); }
 
+  // True while nobody waits for the core thread, so that long work needs no pauses.
+  bool idle() const { return idle_; }
+  void set_idle(bool idle) { idle_ = idle; }
+
   Id At(int64_t when_ns, std::function<void()> call) {
     const Id id{when_ns, next_++};
     calls_.emplace(id, std::move(call));
@@ -42,6 +46,7 @@ class Timers {
 
  private:
   const RoundBudget* budget_ = nullptr;
+  bool idle_ = false;
   uint64_t next_ = 0;
   std::map<Id, std::function<void()>> calls_;
 };

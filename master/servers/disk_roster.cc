@@ -15,10 +15,11 @@ RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& regist
   for (const proto::DiskRecord& record : recorded) {
     proto::DiskRecord next = record;
     const auto here = std::find_if(registered.begin(), registered.end(), [&](const proto::DiskInfo& disk) {
-      return disk.disk_uuid() == record.disk_uuid() || (disk.disk_uuid().empty() && disk.path() == record.path());
+      return disk.disk_uuid() == record.disk_uuid() || (disk.disk_uuid().empty() && disk.path() == record.path() && !record.moved());
     });
     const auto instead = std::find_if(registered.begin(), registered.end(), [&](const proto::DiskInfo& disk) {
-      return disk.path() == record.path() && !disk.disk_uuid().empty() && !known(disk.disk_uuid()) && disk.amnesic();
+      return disk.path() == record.path() && !disk.disk_uuid().empty() && !known(disk.disk_uuid()) && disk.amnesic() &&
+             disk.former_server() == 0 && !record.moved();
     });
     if (here != registered.end()) {
       if (record.missing()) {
@@ -27,8 +28,12 @@ RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& regist
         next.set_absence_settled(false);
         next.clear_since();
       }
+      // This may be a copy from before the adoption, which knows nothing of what the other one has promised.
+      if (record.moved()) next.set_failed(true);
+      next.clear_moved();
+      if (here->former_server() != 0) next.set_former_server(here->former_server());
       if (next.path() != here->path()) next.set_path(here->path());
-      if (record.failed() && !here->failed() && here->amnesic()) next.set_failed(false);  // it knows itself
+      if (!here->failed() && here->amnesic()) next.set_failed(false);  // it knows itself
       if (next.failed() && !here->failed()) {
         change.missing.push_back(record.disk_uuid());
         change.events.emplace_back("disk.works-again", "disk " + here->path() + " (" + record.disk_uuid() +
@@ -60,6 +65,7 @@ RosterChange ReconcileDisks(const DiskRecords& recorded, const DiskInfos& regist
     proto::DiskRecord* record = change.disks.Add();
     record->set_disk_uuid(disk.disk_uuid());
     record->set_path(disk.path());
+    record->set_former_server(disk.former_server());
   }
   change.changed = change.disks.size() != recorded.size();
   for (int i = 0; !change.changed && i < recorded.size(); ++i)

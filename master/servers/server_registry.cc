@@ -78,7 +78,7 @@ std::string FileSystemKey(const ServerInfo& server, const proto::DiskInfo& disk)
 }
 
 bool TakesNewChunks(const proto::DiskInfo& disk) {
-  return Usable(disk) && !IsHung(disk) && !disk.draining() && FreeAboveReserve(disk) > disk.reserve_bytes() / 4;
+  return Usable(disk) && !IsHung(disk) && !disk.draining() && HasRoomForChunks(disk.free_bytes(), disk.reserve_bytes());
 }
 
 uint64_t ServerInfo::free_bytes(const std::string& storage_class) const {
@@ -112,6 +112,11 @@ bool ServerInfo::spills(const std::string& storage_class) const {
     return HasTag(disk.storage_class(), storage_class) && TakesNewChunks(disk) &&
            !NearlyFull(disk.free_bytes(), disk.reserve_bytes(), disk.total_bytes());
   };
+  // A drain makes no write fail: its disk takes what the others cannot, until it is empty and may be pulled.
+  const auto last_resort = [](const proto::DiskInfo& disk) {
+    return disk.draining() && disk.chunks() > 0 && Usable(disk) && !IsHung(disk) && HasRoomForChunks(disk.free_bytes(), disk.reserve_bytes());
+  };
+  if (std::ranges::any_of(disks, last_resort) && full("")) return in_class(storage_class);
   return mixed && !storage_class.empty() && std::ranges::none_of(disks, has_room) && in_class(storage_class) && !full("");
 }
 
@@ -128,6 +133,10 @@ bool ServerInfo::dependable() const {
 
 bool ServerInfo::lost_disk() const {
   return std::ranges::any_of(disks, &proto::DiskInfo::failed) || std::ranges::any_of(roster, &proto::DiskRecord::missing);
+}
+
+bool ServerInfo::HasDisk(const proto::DiskInfo& disk) const {
+  return !disk.disk_uuid().empty() && std::ranges::count(disks, disk.disk_uuid(), &proto::DiskInfo::disk_uuid) != 0;
 }
 
 uint64_t ServerInfo::chunks() const {
@@ -220,14 +229,15 @@ Status ServerRegistry::CheckRegister(const proto::Register& request, const std::
         StatusCode::kWrongCluster,
         ToString((*known)->id) + " was removed from the cluster" +
             ((*known)->mode_reason.empty() ? "" : " (" + (*known)->mode_reason + ")") +
-            "; if `cairn loss list` names files, keep its data and take it back with `cairn server undrain " + ToString((*known)->id) +
-            "`. Otherwise, to use the machine again, start it with empty data directories: it joins as a new server");
+            "; start it with --adopt " + ToString((*known)->id) + " to join as a new server with its replicas, or take it back with "
+            "`cairn server undrain " + ToString((*known)->id) + "`");
   }
   if (*known != nullptr && (*known)->up && (*known)->incarnation != request.incarnation() &&
       now_ns - (*known)->heard_ns < options_.silence_ns) {
     return Status(StatusCode::kAlreadyExists,
                   ToString((*known)->id) + " is connected from another process that is alive (" +
-                      (*known)->address + ", heard " + FormatSeconds(now_ns - (*known)->heard_ns) + " ago)");
+                      (*known)->address + ", heard " + FormatSeconds(now_ns - (*known)->heard_ns) + " ago); if these disks were moved "
+                      "out of it, start with --adopt " + ToString((*known)->id));
   }
   return Status::Ok();
 }

@@ -68,6 +68,7 @@ struct ServerInfo {
   // Another process that was refused under this server's id during this connection.
   struct Twin {
     std::string where;
+    bool shares_disk = false;  // otherwise the server's disks were split between two machines
     int64_t first_ns = 0;
     int64_t last_ns = 0;
   } twin;
@@ -77,6 +78,7 @@ struct ServerInfo {
     std::optional<int64_t> since_ns;
     int64_t until_ns = 0;  // repair waits for it until then, as for a maintenance
   } loading;
+  int64_t arriving_until_ns = 0;  // disks of it are being compared in other servers (control/disk_adoption.h)
   std::vector<proto::DiskInfo> disks;
   bool mixed = false;  // its disks differ in their tags, and it places chunks by the classes that it is told
   proto::DiskMoves disk_moves;  // at the last heartbeat
@@ -103,6 +105,7 @@ struct ServerInfo {
   // Can be counted on while another server is away: up, reachable, not in maintenance, with a disk that works and none that is hung.
   bool dependable() const;
   bool lost_disk() const;  // one has failed or is missing
+  bool HasDisk(const proto::DiskInfo& disk) const;
   uint64_t chunks() const;
 };
 

@@ -21,7 +21,9 @@ class AbandonableReader final : public MetaReader {
   }
   std::unique_ptr<MetaIterator> Scan(Family family, std::string_view lower,
                                      std::string_view upper) const override {
-    const bool ends = (family == Family::kChunks || family == Family::kServerChunks) && abandoned_();
+    const bool ends = (family == Family::kChunks || family == Family::kServerChunks ||
+                       family == Family::kDentries || family == Family::kDirIndex) &&
+                      abandoned_();
     return ends ? reader_->Scan(family, "-", "-") : reader_->Scan(family, lower, upper);
   }
   Status status() const override { return reader_->status(); }

@@ -46,7 +46,9 @@
 #include "master/service/services.h"
 #include "master/snapshots/snapshot_service.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/chunk_cursor.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/replica_sets.h"
 #include "master/state/events.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/shown_reader.h"
@@ -77,6 +79,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   ~AdminServiceImpl() override {
     calls_.EndTerm();
     worker_.Stop();
+    walks_.Stop();
+    fsck_.Stop();
     calls_.FailAll();
   }
 
@@ -178,10 +182,13 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     }
     // Beside the core: a check reads a snapshot and must not hold up anybody.
     const Finisher finish = Begin(context, {.changes = request->mode() == proto::FSCK_REPAIR});
-    checks_.Page(*request, [this, response, finish](proto::FsckResponse answer) {
-      *response = std::move(answer);
-      finish.kind.changes ? FinishViaCore(finish) : finish();
-    });
+    const bool taken = Scan([this, request, response, finish] {
+      checks_.Page(*request, [this, response, finish](proto::FsckResponse answer) {
+        *response = std::move(answer);
+        finish.kind.changes ? FinishViaCore(finish) : finish();
+      });
+    }, &fsck_);
+    if (!taken) finish(Busy());
     return finish.reactor;
   }
 
@@ -203,7 +210,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
         if (!context->IsCancelled())
           *response->mutable_status() = ToProto(master::PreviewPolicy(ViewFor(context), *servers, *request, response));
         if (!calls_.term_ended()) FinishViaCore(finish);
-      });
+      }, request->count_chunks() ? &walks_ : &worker_);
       if (!taken) finish(Busy());
     });
   }
@@ -228,7 +235,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           if (request->action() != proto::SERVER_UNDRAIN) gone->insert(ServerId(request->server()));
           return status.ok();
         },
-        response->mutable_impact(),
+        response->mutable_impact(), {.files = !request->quick(), .fit = request->action() == proto::SERVER_DRAIN},
         [request, response](const MetaReader& reader, const ServerRegistry& servers) {
           const ServerId id(request->server());
           response->clear_refusals();
@@ -280,7 +287,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
           *response->mutable_status() = ToProto(status);
           return status.ok();
         },
-        response->mutable_impact(), [](const MetaReader&, const ServerRegistry&) {}, [] {});
+        response->mutable_impact(), {.files = !request->quick()}, [](const MetaReader&, const ServerRegistry&) {}, [] {});
   }
 
   grpc::ServerUnaryReactor* ServerChunks(grpc::CallbackServerContext* context,
@@ -290,6 +297,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       deps_.server_admin.ExplainServerChunks(*request, response);
       if (response->status().code() != 0) return FinishAfterCommit(finish);
       // The console and `drain --watch` ask again and again, and a walk over a full server takes minutes.
+      constexpr uint64_t kWalkedBeforeCounters = 2000;  // they leave out deleted chunks, which a drain waits for too
       constexpr uint64_t kMostWalked = 1'000'000;
       if (const ServerInfo* info = deps_.servers.Find(ServerId(request->server())); info != nullptr && info->up && info->chunks() > kMostWalked) {
         response->set_chunks(info->chunks());
@@ -300,16 +308,16 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       const bool taken = Scan([this, context, request, response, finish] {
         const auto snapshot = deps_.store.Snapshot();
         const ServerId server(request->server());
-        constexpr size_t kPage = 2000;
-        for (ChunkId after; !context->IsCancelled();) {
-          const std::vector<ChunkId> page = ChunksOfServer(*snapshot, server, after, kPage);
-          response->set_chunks(response->chunks() + page.size());
-          for (ChunkId chunk : page) {
-            if (auto record = ChunkRecordOf(*snapshot, WholeChunkOf(chunk)))
-              response->set_bytes(response->bytes() + BytesPerMember(*record));
+        for (ChunkCursor cursor(server); !context->IsCancelled() && cursor.Peek(*snapshot);) {
+          if (response->chunks() == kWalkedBeforeCounters && AllChunksCounted(*snapshot)) {
+            const ChunkCount count = CountOfServer(*snapshot, server);
+            response->set_chunks(std::max(count.chunks, response->chunks()));
+            response->set_bytes(count.bytes);
+            break;
           }
-          if (page.size() < kPage) break;
-          after = page.back();
+          response->set_chunks(response->chunks() + 1);
+          if (auto record = ChunkRecordOf(*snapshot, WholeChunkOf(cursor.Next(*snapshot))))
+            response->set_bytes(response->bytes() + BytesPerMember(*record));
         }
         const bool posted = deps_.inbox.Post([this, response, finish, server] {
           deps_.server_admin.FinishServerChunks(server, response);
@@ -347,7 +355,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
       const bool taken =
           Scan([this, context, request, response, answer, scope, servers, finish, speed = deps_.rebalancer.copy_speed()] {
-            *response->mutable_plan() = PlanRebalance(
+            const bool targets_only = request->targets_only() && request->action() == proto::REBALANCE_PLAN;
+            *response->mutable_plan() = targets_only ? PlanTargets(*ViewFor(context), *servers, scope) : PlanRebalance(
                 *ViewFor(context), *servers, scope,
                 request->has_threshold_percent() ? request->threshold_percent() : kPlanThresholdPercent,
                 request->has_bytes_per_second() ? request->bytes_per_second()
@@ -360,7 +369,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
               FinishAfterCommit(finish);
             });
             if (!posted) finish(Busy());
-          });
+          }, request->targets_only() ? &worker_ : &walks_);
       if (!taken) finish(Busy());
     }, kind);
   }
@@ -497,10 +506,16 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     return cairn::Status::Ok();
   }
 
+  // What is worth a scan if the counters cannot tell it.
+  struct Exact {
+    bool files = false;
+    bool fit = false;
+  };
   struct ImpactJob {
     grpc::CallbackServerContext* context;
     std::set<ServerId> gone;
     proto::Impact* impact;
+    Exact exact;
     std::function<void(const MetaReader&, const ServerRegistry&)> judge;
     std::function<void()> then;
     Finisher finish;
@@ -509,15 +524,15 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   // On the core: `choose` says which servers; beside it, if there are any: the impact of their absence, and `judge`; on the core again: `then`.
   template <typename Choose, typename Judge, typename Then>
   grpc::ServerUnaryReactor* AskImpact(grpc::CallbackServerContext* context, Choose choose,
-                                      proto::Impact* impact, Judge judge, Then then, CallKind kind = {}) {
-    return Ask(context, [this, context, choose, impact, judge, then](auto finish) {
+                                      proto::Impact* impact, Exact exact, Judge judge, Then then, CallKind kind = {}) {
+    return Ask(context, [this, context, choose, impact, exact, judge, then](auto finish) {
       std::set<ServerId> gone;
       if (!choose(&gone)) return FinishAfterCommit(finish);
       if (gone.empty()) {
         then();
         return FinishAfterCommit(finish);
       }
-      RunImpact({context, std::move(gone), impact, judge, then, finish});
+      RunImpact({context, std::move(gone), impact, exact, judge, then, finish});
     }, kind);
   }
 
@@ -525,13 +540,20 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
     return std::make_unique<AbandonableReader>(deps_.store.Snapshot(), [this, context] { return context->IsCancelled() || calls_.term_ended(); });
   }
 
-  void RunImpact(const ImpactJob& job) {
+  void RunImpact(const ImpactJob& job, WorkerPool* pool = nullptr) {
     auto servers = std::make_shared<const ServerRegistry>(deps_.servers);
-    const bool taken = Scan([this, job, servers, speed = deps_.server_admin.CopySpeed(), damage = deps_.audit.Damage()] {
+    const bool taken = Scan([this, job, pool, servers, speed = deps_.server_admin.CopySpeed(), damage = deps_.audit.Damage()] {
       if (job.context->IsCancelled()) return job.finish(grpc::Status::OK);
       const auto snapshot = ViewFor(job.context);
-      *job.impact = ComputeImpact(*snapshot, *servers, job.gone, speed, damage);
+      const auto impact = pool == &walks_ ? ComputeImpact(*snapshot, *servers, job.gone, speed, damage)
+                                          : QuickImpact(*snapshot, *servers, job.gone, speed, damage);
       if (calls_.term_ended()) return;
+      if (const cairn::Status read = snapshot->status(); !read.ok()) return job.finish({grpc::StatusCode::UNAVAILABLE, read.message()});
+      if (!impact || (job.exact.files && impact->files_incomplete()) || (job.exact.fit && impact->fit_estimated() && impact->chunks_homeless() > 0)) {
+        if (!deps_.inbox.Post([this, job] { RunImpact(job, &walks_); })) job.finish(Busy());
+        return;
+      }
+      *job.impact = *impact;
       job.judge(*snapshot, *servers);
       const bool posted = deps_.inbox.Post([this, job, version = servers->records_version()] {
         // Two maintenances that are requested together must not each count on the other's server.
@@ -540,7 +562,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
         FinishAfterCommit(job.finish);
       });
       if (!posted) job.finish(Busy());
-    });
+    }, pool);
     if (!taken) job.finish(Busy());
   }
 
@@ -595,8 +617,8 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   }
 
   // Runs `job` beside the core, unless the term ends first. False: too many wait.
-  bool Scan(std::function<void()> job) {
-    return worker_.TrySubmit([this, job = std::move(job)] {
+  bool Scan(std::function<void()> job, WorkerPool* pool = nullptr) {
+    return (pool != nullptr ? *pool : worker_).TrySubmit([this, job = std::move(job)] {
       if (!calls_.term_ended()) job();
     });
   }
@@ -623,7 +645,9 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
   OpenCalls& calls_;
   MetadataChecks checks_;
   static constexpr size_t kMaxJobs = 64;
-  WorkerPool worker_{"admin", 1, kMaxJobs};  // walks over a snapshot: neither the core nor gRPC's threads wait
+  WorkerPool worker_{"admin", 2, kMaxJobs};  // reads a snapshot: neither the core nor gRPC's threads wait
+  WorkerPool walks_{"admin-walk", 4, kMaxJobs};  // for what may take minutes
+  WorkerPool fsck_{"fsck", 1, kMaxJobs};  // its pages have a short timeout, so they must not wait for walks
   WorkerPool backups_{"backup", 1, kMaxJobs};  // copying the store takes long
 };
 

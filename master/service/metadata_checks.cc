@@ -1,10 +1,13 @@
 #include "master/service/metadata_checks.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cstring>
 #include <iterator>
+#include <thread>
 #include <utility>
 
+#include "common/mutex.h"
 #include "master/admin/repair_metadata_op.h"
 #include "master/runtime/event_queue.h"
 #include "master/runtime/round_clock.h"
@@ -18,7 +21,7 @@ namespace cairn::master {
 namespace {
 
 constexpr uint32_t kMaxItems = 10'000;
-constexpr uint32_t kDefaultItems = 1000;
+constexpr uint32_t kDefaultItemsPerThread = 1000;
 constexpr uint32_t kCountedPerChecked = 32;  // about the same time
 constexpr size_t kMaxChecks = 4;
 constexpr int64_t kAbandonedNanos = 10 * kNanosPerSecond;
@@ -28,7 +31,36 @@ constexpr int64_t kExpirePeriodNanos = 60 * kNanosPerSecond;
 // Repairs of one answer: they may wait for recalls, and the caller for them.
 constexpr size_t kRepairsPerPage = 64;
 
+// The caller takes ranges too, so the page ends even if the system refuses further threads. A helper that starts
+// after the page has ended finds no range left, and touches only `page`.
+void CheckTogether(WorkerPool& pool, size_t threads, size_t ranges, const std::function<void(size_t)>& check) {
+  struct Progress {
+    std::atomic<size_t> next{0};
+    Mutex mu;
+    CondVar ended;
+    size_t done CAIRN_GUARDED_BY(mu) = 0;
+  };
+  const auto page = std::make_shared<Progress>();
+  const auto work = [page, ranges, &check] {
+    for (size_t i = page->next++; i < ranges; i = page->next++) {
+      check(i);
+      MutexLock lock(page->mu);
+      if (++page->done == ranges) page->ended.NotifyOne();
+    }
+  };
+  for (size_t helper = 1 + pool.queued(); helper < std::min(threads, ranges); ++helper) (void)pool.Submit(work);
+  work();
+  MutexLock lock(page->mu);
+  while (page->done < ranges) page->ended.Wait(page->mu);
+}
+
 }  // namespace
+
+// Half of the processors stay free for clients.
+MetadataChecks::MetadataChecks(const Deps& deps)
+    : deps_(deps),
+      threads_(std::clamp(std::thread::hardware_concurrency() / 2, 2U, 8U)),
+      checkers_("fsck-range", WorkerPool::OnDemand{threads_ - 1}) {}
 
 void MetadataChecks::Expire() {
   // Whoever checks a page holds it for long.
@@ -74,14 +106,15 @@ Status MetadataChecks::Find(const proto::FsckRequest& request, uint64_t* id, std
 Status MetadataChecks::CheckNext(Check& check, const proto::FsckRequest& request, const std::string& inner,
                                  proto::FsckResponse* response) {
   const InodeId inode(request.inode() == 0 ? kRootInode.value() : request.inode());
-  const uint32_t items = request.max_items() == 0 ? kDefaultItems : std::min(request.max_items(), kMaxItems);
+  const uint32_t items = request.max_items() == 0 ? kDefaultItemsPerThread * threads_ : std::min(request.max_items(), kMaxItems);
   std::string cursor = inner;
   if (check.resumption && check.resumption->old_cursor() == inner) {
     CAIRN_ASSIGN_OR_RETURN(cursor, check.resumption->Advance(*check.reader, items * kCountedPerChecked));
     response->set_cursor(inner);
     if (cursor.empty()) return Status::Ok();
   }
-  CAIRN_ASSIGN_OR_RETURN(*response, CheckPage(*check.reader, inode, cursor, items));
+  const FsckRunner run = std::bind_front(CheckTogether, std::ref(checkers_), threads_);
+  CAIRN_ASSIGN_OR_RETURN(*response, CheckPage(*check.reader, inode, cursor, items, run));
   if (check.mode == proto::FSCK_CHECK) return Status::Ok();
   check.plan.Add(*response);
   if (!response->cursor().empty()) return Status::Ok();
@@ -123,7 +156,7 @@ void MetadataChecks::GoOn(uint64_t id, bool done, const std::string& inner, prot
   response->set_cursor(std::string(reinterpret_cast<const char*>(&id), sizeof(id)) + inner);
 }
 
-void MetadataChecks::Repair(uint64_t id, std::vector<PlannedRepair> repairs, const std::string& by, Answer answer) {
+void MetadataChecks::Repair(const std::string& next_cursor, std::vector<PlannedRepair> repairs, const std::string& by, Answer answer) {
   proto::FsckResponse refused;
   if (MetaTxn trial(deps_.store.Snapshot()); NeedsCountingAhead(trial, repairs.front().command)) {
     const proto::Reply reply = CountAhead(&trial, &repairs.front().command);
@@ -133,14 +166,11 @@ void MetadataChecks::Repair(uint64_t id, std::vector<PlannedRepair> repairs, con
     }
   }
   auto shared = std::make_shared<std::vector<PlannedRepair>>(std::move(repairs));
-  auto done = [this, id, answer, refused](std::vector<proto::FsckProblem> problems) {
+  // Runs on the core thread, which must not wait for mu_: another check may hold it for a whole page.
+  auto done = [next_cursor, answer, refused](std::vector<proto::FsckProblem> problems) {
     proto::FsckResponse response = refused;
     response.mutable_repairs()->Add(std::make_move_iterator(problems.begin()), std::make_move_iterator(problems.end()));
-    {
-      std::lock_guard lock(mu_);
-      const auto it = checks_.find(id);
-      GoOn(id, it == checks_.end() || it->second.next >= it->second.repairs.size(), "", &response);
-    }
+    response.set_cursor(next_cursor);
     answer(std::move(response));
   };
   const bool posted = deps_.inbox.Post([this, shared, by, done] {
@@ -166,8 +196,9 @@ void MetadataChecks::Page(const proto::FsckRequest& request, Answer answer) {
         status = CheckNext(check, request, inner, &response);
         const std::string next = response.cursor();
         if (status.ok()) GoOn(id, next.empty() && check.next >= check.repairs.size(), next, &response);
-      } else if (repairs = NextRepairs(check); check.mode == proto::FSCK_PREVIEW) {
-        Preview(check, std::exchange(repairs, {}), &response);
+      } else {
+        repairs = NextRepairs(check);
+        if (check.mode == proto::FSCK_PREVIEW) Preview(check, std::exchange(repairs, {}), &response);
         GoOn(id, check.next >= check.repairs.size(), "", &response);
       }
     }
@@ -177,7 +208,7 @@ void MetadataChecks::Page(const proto::FsckRequest& request, Answer answer) {
       *response.mutable_status() = ToProto(status);
     }
   }
-  if (!repairs.empty()) return Repair(id, std::move(repairs), request.operator_(), std::move(answer));
+  if (!repairs.empty()) return Repair(response.cursor(), std::move(repairs), request.operator_(), std::move(answer));
   answer(std::move(response));
 }
 

@@ -1,5 +1,5 @@
 // Checks of the metadata that are under way, page by page, and the repairs planned by them. A check runs over one snapshot for all its
-// pages: the cursor names it.
+// pages: the cursor names it. Helper threads share the ranges of a page with the caller.
 //
 // Thread-safety: any thread. Answers come on the caller's thread, those of repairs on the core's.
 #pragma once
@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "common/worker_pool.h"
 #include "master/state/fsck.h"
 #include "master/state/fsck_plan.h"
 #include "master/store/meta_store.h"
@@ -38,7 +39,7 @@ class MetadataChecks {
   };
 
   // Must not outlive the leader, and must outlive its last round.
-  explicit MetadataChecks(const Deps& deps) : deps_(deps) {}
+  explicit MetadataChecks(const Deps& deps);
   void Page(const proto::FsckRequest& request, Answer answer);
 
  private:
@@ -60,11 +61,13 @@ class MetadataChecks {
   Status CheckNext(Check& check, const proto::FsckRequest& request, const std::string& inner, proto::FsckResponse* response);
   std::vector<PlannedRepair> NextRepairs(Check& check);
   static void Preview(Check& check, std::vector<PlannedRepair> repairs, proto::FsckResponse* response);
-  void Repair(uint64_t id, std::vector<PlannedRepair> repairs, const std::string& by, Answer answer);
+  void Repair(const std::string& next_cursor, std::vector<PlannedRepair> repairs, const std::string& by, Answer answer);
   // Sets the cursor, or forgets a check that is done.
   void GoOn(uint64_t id, bool done, const std::string& inner, proto::FsckResponse* response);
 
   const Deps deps_;
+  const uint32_t threads_;
+  WorkerPool checkers_;
   std::mutex mu_;
   std::map<uint64_t, Check> checks_;  // guarded by mu_
   uint64_t next_ = Uuid::Random().low;  // guarded by mu_; a cursor of an earlier term must match no check

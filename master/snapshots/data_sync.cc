@@ -47,7 +47,7 @@ DataSync::Outcome DataSync::Advance() {
   }
   if (awaited && deps_.time.now() - began_ns_ < kSlowSyncNanos) return Outcome::kWaiting;
   for (auto& [id, server] : *servers_) {
-    if (server.synced || server.checked) continue;
+    if (server.synced || server.unchecked.done()) continue;
     if (const uint64_t previous = PreviousSnapshot()) return CheckChanges(previous);
     if (const Outcome outcome = CheckChunks(id, server); outcome != Outcome::kDurable) return outcome;
   }
@@ -72,14 +72,15 @@ void DataSync::Ask(ServerId id, Server& server) {
 
 // A carrier that is added after its server's sync counts too: repair makes its copy durable.
 DataSync::Outcome DataSync::CheckChunks(ServerId id, Server& server) {
-  const auto page = ChunksOfServer(deps_.meta, id, server.checked_through, kChunksPerSyncCheck);
-  for (const ChunkId chunk : page) {
+  if (!server.unchecked.server()) server.unchecked = ChunkCursor(id);
+  for (size_t checked = 0; checked < kChunksPerSyncCheck; ++checked) {
+    const ChunkId chunk = server.unchecked.Peek(deps_.meta);
+    if (!chunk) return Outcome::kDurable;
     if (const Outcome outcome = CheckChunk(chunk); outcome != Outcome::kDurable) return outcome;
-    server.checked_through = chunk;
+    server.unchecked.Next(deps_.meta);
   }
   obstacle_ = "checking the other replicas of the chunks on " + deps_.servers.Describe(id);
-  server.checked = page.size() < kChunksPerSyncCheck;
-  return server.checked ? Outcome::kDurable : Outcome::kWaiting;
+  return Outcome::kWaiting;
 }
 
 uint64_t DataSync::PreviousSnapshot() const {

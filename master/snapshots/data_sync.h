@@ -13,6 +13,7 @@
 #include <string>
 
 #include "master/snapshots/snapshot_deps.h"
+#include "master/state/chunks/chunk_cursor.h"
 #include "proto/cairn/snapshots.pb.h"
 #include "proto/cairn/state.pb.h"
 
@@ -36,8 +37,7 @@ class DataSync {
     bool synced = false;
     Status failure;  // of the last sync
     int64_t next_try_ns = 0;
-    ChunkId checked_through;
-    bool checked = false;
+    ChunkCursor unchecked = ChunkCursor();
   };
   using Servers = std::map<ServerId, Server>;
 

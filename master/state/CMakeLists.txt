@@ -11,7 +11,7 @@ cairn_library(cairn_master_state
           ops/xattr.cc
           snapshots/past_restores.cc
           chunks/adoption.cc chunks/chunk_families.cc chunks/chunk_files.cc chunks/chunk_refs.cc chunks/cold.cc chunks/cuts.cc
-          chunks/fsck_refs.cc chunks/rollback_list.cc chunks/rollbacks.cc chunks/spanning_appends.cc
+          chunks/fsck_refs.cc chunks/governed_chunks.cc chunks/rollback_list.cc chunks/rollbacks.cc chunks/replica_sets.cc chunks/spanning_appends.cc
           feed/feed_capture.cc feed/feed_log.cc feed/feed_places.cc
           snapshots/fsck_history.cc snapshots/alterations.cc snapshots/history.cc snapshots/history_count.cc snapshots/history_removal.cc
           snapshots/history_scope.cc snapshots/past_policies.cc snapshots/schedules.cc snapshots/shown_ids.cc

@@ -10,6 +10,7 @@
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_refs.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/replica_sets.h"
 #include "master/state/chunks/cuts.h"
 #include "master/state/chunks/rollbacks.h"
 #include "master/state/chunks/spanning_appends.h"
@@ -196,6 +197,7 @@ void UpdateChunk(Context& c, ChunkId chunk, const proto::ChunkRecord* before,
 void DropChunk(Context& c, ChunkId chunk, const proto::ChunkRecord& record) {
   const bool deleting = record.state() == proto::CHUNK_DELETING;
   UpdateLists(c, chunk, &record, nullptr);
+  CountChunkChange(&c.txn(), chunk, nullptr);
   c.txn().Delete(Family::kChunks, keys::Chunk(chunk));
   if (!deleting)
     c.txn().Delete(Family::kInodeChunks, keys::InodeChunk(InodeId(record.inode()), record.index()));

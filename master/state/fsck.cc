@@ -42,6 +42,51 @@ FsckTotals DecodeTotals(std::string_view bytes) {
           keys::NumberAt(bytes, 24), keys::NumberAt(bytes, 32), keys::NumberAt(bytes, 40)};
 }
 
+void AddTotals(const FsckTotals& more, FsckTotals* totals) {
+  totals->inodes += more.inodes;
+  totals->chunks += more.chunks;
+  totals->deleting += more.deleting;
+  totals->policies += more.policies;
+  totals->trash_inodes += more.trash_inodes;
+  totals->trash_bytes += more.trash_bytes;
+}
+
+constexpr uint32_t kRecordsPerRange = 250;
+// A page ends after the range that takes its problems beyond this, so that it fits into a message.
+constexpr size_t kProblemBytesPerPage = 1 << 20;
+
+// Neighbouring records of one family, and what their check found.
+struct FsckRange {
+  size_t stage = 0;
+  std::string first;
+  std::string last = {};
+  FsckTotals totals = {};
+  proto::FsckResponse found = {};
+};
+
+// Divides the next `limit` records. Returns whether more follow.
+bool CutIntoRanges(const MetaReader& reader, size_t stage, std::string after, uint32_t limit, std::vector<FsckRange>* ranges) {
+  for (uint32_t items = 0; stage < kStageCount; ++stage, after.clear()) {
+    const std::string prefix(kStages[stage] == Family::kMeta ? kKeptRowPrefix : "");
+    // The first key above `after`: a zero byte is the smallest thing that can follow.
+    const std::string lower = after.empty() ? prefix : after + '\0';
+    for (auto it = reader.Scan(kStages[stage], lower, keys::After(prefix)); it->Valid(); it->Next(), ++items) {
+      if (items == limit) return true;
+      if (items % kRecordsPerRange == 0 || ranges->back().stage != stage) ranges->push_back({stage, std::string(it->key())});
+      ranges->back().last = it->key();
+    }
+  }
+  return false;
+}
+
+void CheckFsckRange(const MetaReader& reader, InodeId inode, FsckRange* range) {
+  FsckChecker checker(reader, inode, {}, &range->found);
+  const Family family = kStages[range->stage];
+  for (auto it = reader.Scan(family, range->first, range->last + '\0'); it->Valid(); it->Next())
+    checker.Check(family, it->key(), it->value());
+  range->totals = checker.totals();
+}
+
 }  // namespace
 
 std::string FsckRecord(Family family, std::string_view key) {
@@ -85,7 +130,7 @@ Result<std::string> FsckResumption::Advance(const MetaReader& reader, uint32_t m
 }
 
 Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, const std::string& cursor,
-                                      uint32_t max_items) {
+                                      uint32_t max_items, const FsckRunner& run) {
   if (!InodeExists(reader, inode))
     return Status(StatusCode::kStaleHandle, "inode " + ToString(inode) + " does not exist");
   if (cursor.empty()) CAIRN_RETURN_IF_ERROR(CheckNoneRolling(reader));
@@ -99,28 +144,24 @@ Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, c
     totals = DecodeTotals(std::string_view(cursor).substr(1));
     after = cursor.substr(1 + kTotalsBytes);
   }
+  std::vector<FsckRange> ranges;
+  const bool more = CutIntoRanges(reader, stage, after, std::max<uint32_t>(1, max_items), &ranges);
+  if (run) run(ranges.size(), [&](size_t i) { CheckFsckRange(reader, inode, &ranges[i]); });
   proto::FsckResponse response;
-  FsckChecker checker(reader, inode, totals, &response);
-  uint32_t items = 0;
-  const uint32_t limit = std::max<uint32_t>(1, max_items);
-  for (; stage < kStageCount; ++stage, after.clear()) {
-    const std::string prefix(kStages[stage] == Family::kMeta ? kKeptRowPrefix : "");
-    // The first key above `after`: a zero byte is the smallest thing that can follow.
-    const std::string lower = after.empty() ? prefix : after + '\0';
-    std::string last;
-    for (auto it = reader.Scan(kStages[stage], lower, keys::After(prefix)); it->Valid(); it->Next()) {
-      if (items == limit) {
-        response.set_cursor(std::string(1, static_cast<char>(stage)) + Encode(checker.totals()) +
-                            (last.empty() ? after : last));
-        CAIRN_RETURN_IF_ERROR(reader.status());
-        return response;
-      }
-      last = std::string(it->key());
-      checker.Check(kStages[stage], last, std::string(it->value()));
-      ++items;
+  size_t problem_bytes = 0;
+  for (FsckRange& range : ranges) {
+    if (!run) CheckFsckRange(reader, inode, &range);
+    response.mutable_problems()->MergeFrom(range.found.problems());
+    response.set_inodes_checked(response.inodes_checked() + range.found.inodes_checked());
+    response.set_chunks_checked(response.chunks_checked() + range.found.chunks_checked());
+    AddTotals(range.totals, &totals);
+    problem_bytes += range.found.ByteSizeLong();
+    if (&range == &ranges.back() ? more : problem_bytes > kProblemBytesPerPage) {
+      response.set_cursor(std::string(1, static_cast<char>(range.stage)) + Encode(totals) + range.last);
+      break;
     }
   }
-  checker.CheckCounters();
+  if (response.cursor().empty()) FsckChecker(reader, inode, totals, &response).CheckCounters();
   CAIRN_RETURN_IF_ERROR(reader.status());
   return response;
 }

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,12 +24,15 @@
 
 namespace cairn::master {
 
+// Calls `check` with each number below `ranges`, on any threads, and returns when all calls have.
+using FsckRunner = std::function<void(size_t ranges, const std::function<void(size_t)>& check)>;
+
 // Checks about `max_items` records from `cursor` (empty: from the start) and sets the response's cursor
 // (empty: done). `inode` is a directory whose subtree is checked (or a single file); the root checks
 // everything, also what no name leads to. kInvalidArgument: not a cursor of this check. kStaleHandle: the
-// inode is gone.
+// inode is gone. `run` changes nothing in the response; if it uses threads, `reader` must be a MetaStore::Snapshot.
 Result<proto::FsckResponse> CheckPage(const MetaReader& reader, InodeId inode, const std::string& cursor,
-                                      uint32_t max_items);
+                                      uint32_t max_items, const FsckRunner& run = {});
 
 // Carries a cursor over to a newer snapshot. What lies before it is not checked again, only counted, since the counters are compared last.
 class FsckResumption {

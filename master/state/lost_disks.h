@@ -21,11 +21,14 @@ inline void NoteLostDisk(MetaTxn* txn, ServerId server, Epoch above_all) {
 }
 
 // Whether that happened to the server after `epoch` was given out.
+inline bool DiskLeftSince(const MetaReader& reader, ServerId server, Epoch epoch) {
+  const auto noted = reader.Get(Family::kMeta, LostDiskKey(server));
+  return noted && epoch.value() < keys::NumberAt(*noted, 0);
+}
+
+// The same, or a backup was restored.
 inline bool LostDiskSince(const MetaReader& reader, ServerId server, Epoch epoch) {
-  return std::ranges::any_of(std::initializer_list<ServerId>{server, ServerId{}}, [&](ServerId each) {
-    const auto noted = reader.Get(Family::kMeta, LostDiskKey(each));
-    return noted && epoch.value() < keys::NumberAt(*noted, 0);
-  });
+  return DiskLeftSince(reader, server, epoch) || DiskLeftSince(reader, ServerId{}, epoch);
 }
 
 }  // namespace cairn::master

@@ -1,5 +1,6 @@
 #include "master/state/records.h"
 
+#include "master/state/chunks/replica_sets.h"
 #include "master/state/chunks/rollback_list.h"
 #include "master/state/state_machine.h"
 #include "master/state/tenants/usage_ledger.h"
@@ -48,6 +49,7 @@ void DeleteInode(MetaTxn* txn, InodeId inode) {
 }
 
 void SaveChunk(MetaTxn* txn, ChunkId chunk, const proto::ChunkRecord& record) {
+  CountChunkChange(txn, chunk, &record);
   Save(txn, Family::kChunks, keys::Chunk(chunk), record);
 }
 

@@ -17,7 +17,7 @@
 // decided in it.
 //
 // Thread-safety: MetaStore may be used from any thread, but only one may commit. A MetaReader, MetaIterator
-// or MetaTxn belongs to one thread at a time.
+// or MetaTxn belongs to one thread at a time, except that threads may share a Snapshot().
 #pragma once
 
 #include <cstddef>

@@ -28,14 +28,19 @@ class StickyStatus {
  public:
   explicit StickyStatus(const std::string& directory) : directory_(directory) {}
   void Note(const rocksdb::Status& status) {
-    if (status.ok() || status.IsNotFound() || !status_.ok()) return;
-    status_ = ToStatus(status, "read", directory_);
+    if (status.ok() || status.IsNotFound()) return;
+    MutexLock lock(mu_);
+    if (status_.ok()) status_ = ToStatus(status, "read", directory_);
   }
-  const Status& status() const { return status_; }
+  Status status() const {
+    MutexLock lock(mu_);
+    return status_;
+  }
 
  private:
   const std::string& directory_;
-  Status status_;
+  mutable Mutex mu_;
+  Status status_ CAIRN_GUARDED_BY(mu_);
 };
 
 class RocksdbIterator final : public MetaIterator {

@@ -15,6 +15,7 @@ struct Load {
   int64_t client_ms = 5;                 // between requests; 0: there are none
   int64_t link_ms = 0;                   // for a piece
   std::vector<int64_t> disk_ms = {10};   // likewise; each disk has one copy
+  std::vector<int64_t> kept_percent = {};  // by the clients of each disk while it copies; empty: they read and write nothing
 };
 struct Shares {
   double link = 0;
@@ -35,6 +36,8 @@ Shares SharesOf(const Load& load) {
     if (load.client_ms != 0 && ms % load.client_ms == 0) pace.ClientServed(ms * kMs);
     for (size_t disk = 0; disk < copies.size(); ++disk) {
       Copy& copy = copies[disk];
+      if (!load.kept_percent.empty() && (ms > copy.ends_ms || ms * 37 % 100 < load.kept_percent[disk]))
+        pace.CountTraffic(static_cast<uint32_t>(disk), 0);
       if (ms == copy.arrives_ms) pace.Arrived(copy.piece, ms * kMs);
       if (ms == copy.ends_ms) pace.Ended(copy.piece, ms * kMs);
       if (ms < copy.ends_ms || pace.Begin(load.urgency, static_cast<int>(disk), ms * kMs, &copy.piece) != 0) continue;
@@ -53,6 +56,18 @@ TEST(CopyPaceTest, BesideClientsAQuarterIsLeftAndAHalfForLastCopies) {
   EXPECT_NEAR(SharesOf({}).disks[0], 0.25, 0.02);
   EXPECT_NEAR(SharesOf({.urgency = CopyUrgency::kLastCopy}).disks[0], 0.5, 0.02);
   EXPECT_GT(SharesOf({.urgency = CopyUrgency::kSomebodyWaits}).disks[0], 0.99);
+}
+
+TEST(CopyPaceTest, CopiesTakeWhatLeavesClientsThreeQuartersOfTheirSpeed) {
+  EXPECT_NEAR(SharesOf({.link_ms = 1, .disk_ms = {30}, .kept_percent = {0}}).disks[0], 0.25, 0.03);
+  EXPECT_NEAR(SharesOf({.link_ms = 1, .disk_ms = {30}, .kept_percent = {50}}).disks[0], 0.5, 0.05);
+  EXPECT_NEAR(SharesOf({.link_ms = 1, .disk_ms = {30}, .kept_percent = {95}}).disks[0], 0.77, 0.05);
+}
+
+TEST(CopyPaceTest, ClientsThatDoWellOnOtherDisksDoNotHideThoseThatSuffer) {
+  const Shares shares = SharesOf({.link_ms = 1, .disk_ms = {30, 30, 30, 30}, .kept_percent = {0, 100, 100, 100}});
+  EXPECT_LT(shares.disks[0], 0.28);
+  EXPECT_GT(shares.disks[1], 0.65);
 }
 
 TEST(CopyPaceTest, AFewRequestsCostCopiesLittle) { EXPECT_GT(SharesOf({.client_ms = 500}).disks[0], 0.85); }

@@ -57,7 +57,7 @@ class DiskDrainTest : public testing::Test {
     }
     return bytes;
   }
-  Status Relocate(ChunkId chunk) { return disks_->Relocate(chunk, DiskOf(chunk), &limiter_); }
+  Status Relocate(ChunkId chunk) { return disks_->Relocate(chunk, DiskOf(chunk), {&limiter_}); }
 
   std::vector<MemoryStore*> stores_;
   std::unique_ptr<DiskSet> disks_ = MemoryDisks(3, &stores_);
@@ -96,7 +96,7 @@ TEST_F(DiskDrainTest, AnOldCopyOnTheOtherDiskDoesNotShowThroughHoles) {
     if (i == from) continue;
     ASSERT_TRUE(stores_[i]->Mutate(WriteRequest(kChunk, {Epoch{4}, 1}, Stamp{}, 0, old), old, &info).ok());
   }
-  ASSERT_TRUE(disks_->Relocate(kChunk, from, &limiter_).ok());
+  ASSERT_TRUE(disks_->Relocate(kChunk, from, {&limiter_}).ok());
   EXPECT_EQ(Bytes(kChunk), expected);
 }
 
@@ -113,7 +113,7 @@ TEST_F(DiskDrainTest, APromiseMovesToo) {
   EXPECT_EQ(Write(kChunk, 2).code(), StatusCode::kFenced) << "the writer that was fenced stays out";
 }
 
-// Whatever happens while the bytes are copied counts: the copy is thrown away.
+// Whatever happens while the bytes are copied counts: the copy catches up, or is thrown away.
 TEST_F(DiskDrainTest, NothingThatIsAppliedDuringTheCopyIsLost) {
   const std::vector<std::pair<std::string, std::function<void()>>> events = {
       {"a write", [&] { ASSERT_TRUE(Write(kChunk, 2, 100).ok()); }},
@@ -128,16 +128,33 @@ TEST_F(DiskDrainTest, NothingThatIsAppliedDuringTheCopyIsLost) {
     const size_t from = DrainUnder(kChunk);
     int reads = 0;
     ReplicaInfo expected;
+    std::vector<std::byte> bytes;
     stores_[from]->on_read = [&] {
       if (++reads != 2) return;
       event();
+      bytes = Bytes(kChunk);
       ASSERT_TRUE(stores_[from]->Query(kChunk, &expected).ok());
     };
-    EXPECT_EQ(Relocate(kChunk).code(), StatusCode::kBusy) << name;
+    const bool stays = name == "a tombstone" || name == "a sync";
+    EXPECT_EQ(Relocate(kChunk).code(), stays ? StatusCode::kBusy : StatusCode::kOk) << name;
     stores_[from]->on_read = nullptr;
-    EXPECT_EQ(DiskOf(kChunk), from) << name;
+    EXPECT_EQ(DiskOf(kChunk) == from, stays) << name;
+    EXPECT_TRUE(Bytes(kChunk) == bytes) << name;
+    if (!stays) expected.durable = expected.accepted;
     EXPECT_EQ(InfoOf(kChunk), expected) << name;
   }
+}
+
+TEST_F(DiskDrainTest, AWriterIsNotHeldForEverByAMoveThatIsStuck) {
+  ASSERT_TRUE(Write(kChunk, 1, 8192).ok());
+  const size_t from = DrainUnder(kChunk);
+  uint64_t seq = 1;
+  stores_[from]->on_read = [&] {
+    if (seq == 4) return;
+    ASSERT_TRUE(Write(kChunk, ++seq, 8192).ok());  // the last one is held by the move that it interrupts
+  };
+  EXPECT_TRUE(Relocate(kChunk).ok());
+  EXPECT_TRUE(Bytes(kChunk) == Pattern(8192, kChunk.value() + 4));
 }
 
 // The old disk takes no more changes, and the master wants the chunk to be synced anew: the copy must not mix with that or take its place.
@@ -173,7 +190,7 @@ TEST_F(DiskDrainTest, TheOldCopyStaysWhenTheNewDiskFailsBeforeTheSwitch) {
   ASSERT_TRUE(stores_[from]->Query(kChunk, &info_).ok());
   EXPECT_TRUE(Bytes(kChunk) == bytes);
   for (MemoryStore* store : stores_) store->fails_after_sync = false;
-  EXPECT_TRUE(disks_->Relocate(kChunk, from, &limiter_).ok()) << "the third disk works";
+  EXPECT_TRUE(disks_->Relocate(kChunk, from, {&limiter_}).ok()) << "the third disk works";
   EXPECT_TRUE(Bytes(kChunk) == bytes);
 }
 
@@ -322,10 +339,10 @@ TEST(DiskDrainTagsTest, ChunksStayOnDisksWithTheSameTags) {
   ASSERT_TRUE((*set)->Begin(kChunk, kEpoch, {}, &info).ok());
   const size_t on = stores[0]->Query(kChunk, &info).ok() ? 0 : 1;
   ASSERT_TRUE(stores[on]->Query(kChunk, &info).ok());
-  ASSERT_TRUE((*set)->Relocate(kChunk, on, &limiter).ok());
+  ASSERT_TRUE((*set)->Relocate(kChunk, on, {&limiter}).ok());
   EXPECT_TRUE(stores[1 - on]->Query(kChunk, &info).ok());
   (*set)->SetDraining({stores[0]->identity().disk, stores[1]->identity().disk});
-  EXPECT_EQ((*set)->Relocate(kChunk, 1 - on, &limiter).code(), StatusCode::kNoSpace) << "the third one has other tags";
+  EXPECT_EQ((*set)->Relocate(kChunk, 1 - on, {&limiter}).code(), StatusCode::kNoSpace) << "the third one has other tags";
 }
 
 }  // namespace

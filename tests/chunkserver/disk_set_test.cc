@@ -286,6 +286,24 @@ TEST(DiskSetMakeTest, DisksOfDifferentServersAreRefused) {
   EXPECT_NE(made.status().message().find("/disk1"), std::string::npos) << made.status().ToString();
 }
 
+TEST(DiskSetMakeTest, AnAdoptedDiskNeedsAFloorAndKeepsItsOwnerUntilTheMasterAgrees) {
+  std::vector<Disk> disks(2);
+  for (uint32_t i = 0; i < 2; ++i) {
+    disks[i].store = std::make_unique<MemoryStore>();
+    ASSERT_TRUE(disks[i].store->SetIdentity(kTestCluster, Uuid{1, i}, ServerId{i + 1}).ok());
+  }
+  disks[0].former_server = ServerId{1};
+  const auto made = DiskSet::Make(std::move(disks));
+  ASSERT_TRUE(made.ok()) << made.status().ToString();
+  const DiskSet& set = **made;
+  EXPECT_EQ(set.identity().server, ServerId{2});
+  EXPECT_TRUE(set.States()[0].amnesic && set.States()[1].amnesic);
+  EXPECT_EQ(set.stores()[0]->identity().server, ServerId{1});
+  ASSERT_TRUE(set.SetIdentity(kTestCluster, Uuid{1, 1}, ServerId{2}).ok());
+  EXPECT_EQ(set.stores()[0]->identity().server, ServerId{2});
+  EXPECT_FALSE(set.former_server(0));
+}
+
 TEST(DiskSetMakeTest, ADiskThatCannotBeOpenedLeavesTheOthers) {
   std::vector<Disk> disks(2);
   disks[0].path = "/broken";

@@ -341,6 +341,20 @@ Status MemoryStore::SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t l
   return Status::Ok();
 }
 
+Status MemoryStore::SyncAdvance(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) {
+  std::lock_guard lock(mu_);
+  CAIRN_RETURN_IF_ERROR(CheckDisk());
+  const auto found = replicas_.find(chunk);
+  if (found == replicas_.end() || !found->second.shadow) return Status(StatusCode::kFailedPrecondition, "no sync");
+  Replica& replica = found->second;
+  const Verdict verdict = replication::CheckSyncStart(replica.state, epoch, base);
+  if (verdict.action == Action::kRefuse) return verdict.status;
+  replica.state = verdict.next;
+  replica.shadow->Resize(chunk, length);
+  replica.shadow_length = length;
+  return Status::Ok();
+}
+
 Status MemoryStore::SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                               std::span<const uint32_t> checksums) {
   std::lock_guard lock(mu_);

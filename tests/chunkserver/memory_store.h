@@ -79,6 +79,7 @@ class MemoryStore final : public ChunkStore {
   Result<uint64_t> AllocatedBytes(ChunkId chunk) const override;
   Status Flush() override;
   Status SyncStart(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) override;
+  Status SyncAdvance(ChunkId chunk, Epoch epoch, Stamp base, uint64_t length) override;
   Status SyncWrite(ChunkId chunk, uint64_t offset, std::span<const std::byte> data,
                    std::span<const uint32_t> checksums) override;
   Status SyncFinish(ChunkId chunk, Stamp base, replication::ReplicaInfo* info) override;

@@ -18,6 +18,14 @@ def test_down_leaves_the_mount_of_another_cluster(namespaces, binaries, tmp_path
     assert not mount.is_mount()
 
 
+def test_a_daemon_started_from_inside_the_mount_does_not_keep_it_busy(namespaces, binaries, tmp_path):
+    cairn, mount = [binaries / "cairn", "--dir", tmp_path / "cluster"], tmp_path / "mnt"
+    run(*cairn, "up", "--chunkservers", "1", "--mount", mount)
+    run("env", "--chdir", mount, *cairn, "up", "--chunkservers", "2")
+    run(*cairn, "down")
+    assert not mount.is_mount()
+
+
 def test_a_mount_remembers_where_a_chunk_has_moved(namespaces, binaries, tmp_path):
     cairn = [binaries / "cairn", "--dir", tmp_path / "cluster"]
     source, names = tmp_path / "source", [str(number) for number in range(10)]

@@ -89,6 +89,34 @@ def test_a_deleted_archive_stays_coded(start, keeper):
     assert "coded as 2+1" in text and "converted" not in text
 
 
+def test_a_file_stays_coded_between_directories_with_its_code(start):
+    site = start(4)
+    places = {"later": "cold_after=1h,cold_code=2+2", "spelled": "cold_after=1s,cold_code=2,cold_class=off",
+              "zstd": "cold_after=1s,cold_code=2+2,cold_compress=zstd",
+              "weaker": "cold_after=1s,cold_code=2+1", "warm": "cold_after=off,cold_code=2+2",
+              "wider": "cold_after=1s,cold_code=3+1"}
+    for place, policy in (places | {"from": "cold_after=1s,cold_code=2+2"}).items():
+        (site.top / place).mkdir()
+        site.cairn("policy", "set", f"/v/{place}", policy)
+    ways = "moved", "linked", "cloned"
+    site.store(*(f"from/{place}-{way}" for place in places for way in ways), size=MIB)
+    site.expect(lambda: all(site.coded(*site.files)))
+    site.take("s")
+    staying = set()
+    for place in places:
+        (site.top / f"from/{place}-moved").rename(site.top / place / "moved")
+        (site.top / place / "linked").hardlink_to(site.top / f"from/{place}-linked")
+        (site.top / f"from/{place}-linked").unlink()
+        site.cairn("clone", f"/v/from/{place}-cloned", f"/v/{place}/cloned")
+        site.files |= {f"{place}/{way}": site.files.pop(f"from/{place}-{way}") for way in ways}
+        if place not in ("warm", "wider"):
+            staying |= {f"{place}/{way}" for way in ways}
+    site.expect(lambda: not any(site.coded(*site.files.keys() - staying)))
+    forms = {name: site.chunks(name)[0]["cold"] for name in staying}
+    assert not {name for name, text in forms.items() if "coded as 2+2:" not in text or "converted" in text}
+    site.check()
+
+
 def test_a_nearly_full_cluster_cools_to_the_end(start):
     site = start(3, "--chunkserver-flag=--reserve-mib=3", small_disks=3)
     site.policy("chunk_bytes=1MiB,trash=1d")

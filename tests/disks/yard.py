@@ -44,10 +44,13 @@ class Yard(Archive):
                         f"disk-tags = {json.dumps([f'{disk}={tag}' for disk, tag in tags.items()])}\n")
         return path
 
-    def start(self, server):
+    def launch(self, server, *flags):
         run(self.binaries / "cairn-chunkserver", "--config", self.configure(server), "--background",
-            "--master", self.masters(), f"--listen=127.0.0.1:{9500 + int(server[2:])}",
+            "--master", self.masters(), f"--listen=127.0.0.1:{9500 + int(server[2:])}", *flags,
             "--pid-file", self.directory / f"run/{server}.pid", "--log-file", self.directory / "log" / server)
+
+    def start(self, server, *flags):
+        self.launch(server, *flags)
         assert wait_until(lambda: self.servers[server][0] in self.disks())
 
     def reload(self, server):

@@ -306,7 +306,7 @@ TEST_F(HealthTest, APreviewCountsTheWorkAndChangesNothing) {
   EXPECT_EQ(Preview(1, "replicas: 3").chunks_to_change(), 0u);
   EXPECT_EQ(Preview(1, "replicas: 5").problems_size(), 1);
   EXPECT_EQ(Preview(Directory("other", ""), "replicas: 4").chunks(), 0u);
-  Server(4).disks[0].set_total_bytes(4000);
+  for (uint32_t i = 1; i <= 4; ++i) Server(i).disks[0].set_free_bytes(2ULL << 30);  // for writes only
   EXPECT_THAT(Preview(1, "replicas: 4").DebugString(), HasSubstr("do not fit"));
   EXPECT_EQ(Shown().root_policy().replicas(), 3u);
 }

@@ -36,6 +36,7 @@ class RebalanceScopeTest : public CoreAdminTest {
     return PlanRebalance(h_.core().txn(), h_.core().servers(), BalanceScope(request.scope()), 0.5, 0, {});
   }
   void Run(const proto::RebalanceRequest& request) {
+    h_.ReportUsage();
     ASSERT_TRUE(h_.core().rebalancer().Change(request, 0).ok());
     AdvanceSeconds(30);
     proto::RebalanceStatus status;

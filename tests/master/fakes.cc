@@ -300,6 +300,25 @@ void Harness::Advance(int64_t ms) {
   }
 }
 
+void Harness::ReportUsage() {
+  const auto held = [this](uint32_t index) {
+    uint64_t bytes = 0;
+    for (const auto& [chunk, replica] : replicas(index).all()) bytes += replica.state.length;
+    return bytes;
+  };
+  std::map<uint32_t, std::pair<uint64_t, std::vector<proto::DiskInfo>>> began;
+  for (const auto& [index, server] : servers_) began[index] = {held(index), core_->servers().Find(ServerId(server->id))->disks};
+  on_heartbeat = [held, began, more = on_heartbeat](uint32_t index, proto::Heartbeat* heartbeat) {
+    if (more) more(index, heartbeat);
+    if (!began.contains(index)) return;
+    const auto& [before, disks] = began.at(index);
+    heartbeat->mutable_disks()->Assign(disks.begin(), disks.end());
+    const uint64_t used = std::max(disks[0].used_bytes() + held(index), before) - before;
+    heartbeat->mutable_disks(0)->set_used_bytes(used);
+    heartbeat->mutable_disks(0)->set_free_bytes(std::max(disks[0].used_bytes() + disks[0].free_bytes(), used) - used);
+  };
+}
+
 void Harness::RestartMaster() {
   clients_.clear();
   servers_.clear();

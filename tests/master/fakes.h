@@ -184,6 +184,8 @@ class Harness {
   // Changes what server `index` says of itself when it registers.
   std::function<void(uint32_t index, proto::Register*)> on_register;
   std::function<void(uint32_t index, proto::Heartbeat*)> on_heartbeat;
+  // From now on, heartbeats add what a server has gained to the use that its first disk has now.
+  void ReportUsage();
   std::vector<std::pair<uint32_t, ChunkId>> copied;  // the syncs that servers (index) carried out, in their order
   bool servers_use_digests = false;
   bool servers_scan_forever = false;  // they finish neither a report nor the answer to a WrittenInRequest

@@ -22,7 +22,7 @@ TEST(JobsModelTest, AllDisksRepairALostDisk) { ExpectJobSpeed(ModelledJob::kRepa
 TEST(JobsModelTest, AllDisksRepairALostServer) { ExpectJobSpeed(ModelledJob::kRepairServer, 800, 435); }
 
 TEST(JobsModelTest, ANewServerIsFilledInAboutThePlannedTime) {
-  const JobsModelResult result = ExpectJobSpeed(ModelledJob::kFill, 600, 200);
+  const JobsModelResult result = ExpectJobSpeed(ModelledJob::kFill, 600, 550);
   EXPECT_LE(result.needless_copies, result.copies / 20);
   EXPECT_GE(result.planned_seconds, result.seconds / 2);
   EXPECT_LE(result.planned_seconds, result.seconds * 2);

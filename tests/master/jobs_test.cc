@@ -106,6 +106,7 @@ class JobsTest : public testing::Test {
                          exact_moves);
   }
   void Rebalance(uint64_t rate) {
+    h_.ReportUsage();
     proto::RebalanceRequest request;
     request.set_action(proto::REBALANCE_APPLY);
     request.set_threshold_percent(0);
@@ -158,8 +159,9 @@ TEST_F(JobsTest, SmallChunksAreRebalancedInBatchesUntilTheServersAreEven) {
   Start(6, 400);
   Rebalance(10ULL << 30);
   h_.Advance(5000);
-  EXPECT_EQ(Shown().rebalance().state(), "idle");
   EXPECT_GE(Shown().moved_chunks(), 590U);
+  h_.Advance(10'000);  // for the reports that confirm it
+  EXPECT_EQ(Shown().rebalance().state(), "idle");
   EXPECT_LE(std::ranges::count_if(h_.server(4).commands,
                                   [](const auto& command) { return command.chunks(0).has_sync(); }),
             30);

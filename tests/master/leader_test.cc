@@ -58,6 +58,22 @@ TEST_F(LeaderTest, NoReplyLeavesBeforeTheAppendReturns) {
   EXPECT_EQ(admin_answer_, StatusCode::kOk);
 }
 
+TEST_F(LeaderTest, OnAStarvedMachineMessagesGetAsMuchTimeAsBackgroundWork) {
+  Components& parts = h_.core().parts();
+  int waiting = 0;
+  for (int round = 0; round < 10; ++round) {
+    parts.timers.At(0, [this] { h_.clock().Advance(100 * kNanosPerMilli); });
+    for (int i = 0; i < 10; ++i, ++waiting) {
+      parts.inbox.Post([&] {
+        h_.clock().Advance(5 * kNanosPerMilli);
+        --waiting;
+      });
+    }
+    ASSERT_TRUE(h_.core().RunOnce(0).ok());
+  }
+  EXPECT_EQ(waiting, 0);
+}
+
 TEST_F(LeaderTest, NothingLeavesIfTheWindowClosesDuringTheAppend) {
   const uint64_t request = EnqueueMkdir();
   HoldAdminAnswer();

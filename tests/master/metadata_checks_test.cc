@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <future>
+
 #include "master/service/admin_wiring.h"
 #include "tests/master/fakes.h"
 #include "tests/master/watched_store.h"
@@ -37,6 +39,31 @@ TEST(MetadataChecksTest, TheSnapshotOfACheckThatNobodyGoesOnWithIsLetGo) {
   EXPECT_EQ(store.snapshots, before + 1) << "a slow caller goes on with it";
   h.Advance(200'000);
   EXPECT_EQ(store.snapshots, before);
+}
+
+TEST(MetadataChecksTest, ARangeIsCheckedWhileAnotherWaitsForTheDisk) {
+  std::promise<void> names_read;
+  bool checking = false;
+  bool overlapped = false;
+  auto store = std::make_unique<WatchedStore>();
+  store->on_scan = [&](Family family, std::string_view lower) {
+    if (!checking || lower.empty()) return;
+    if (family == Family::kDirIndex) names_read.set_value();
+    if (family == Family::kInodes) overlapped = names_read.get_future().wait_for(std::chrono::seconds(30)) == std::future_status::ready;
+  };
+  Harness h(Harness::DefaultOptions(), std::move(store));
+  for (uint32_t i = 1; i <= 3; ++i) h.StartServer(i);
+  auto client = h.NewClient();
+  client->Hello();
+  h.SealedFile(*client, "a");
+  MetadataChecks checks(MetadataCheckDepsOf(h.core().parts(), h.core().store()));
+  proto::FsckResponse answer;
+  checking = true;
+  checks.Page({}, [&](proto::FsckResponse response) { answer = std::move(response); });
+  checking = false;
+  EXPECT_TRUE(overlapped);
+  EXPECT_EQ(answer.inodes_checked(), 2u);
+  EXPECT_EQ(answer.problems_size(), 0);
 }
 
 TEST(MetadataChecksTest, InterruptedChecksGiveWay) {

@@ -41,6 +41,20 @@ RepairPlan Plan(const ChunkFacts& facts, uint32_t servers, int64_t now, std::vec
   return PlanRepair(facts, all, {.grace_ns = 30 * kSecond}, 1, now);
 }
 
+TEST(RepairPlannerTest, AnAdoptedReplicaCountsOncePerFailureDomainAndLastCopiesDoNotWaitForOne) {
+  ChunkFacts facts = Chunk({kCurrent, kCurrent, kDown});
+  facts.domain = FailureDomain::kHost;
+  facts.seal_is_last = facts.members[2].arriving = facts.members[2].removed = true;
+  facts.spares = {ServerId(4)};
+  auto servers = Servers(5);
+  EXPECT_EQ(PlanRepair(facts, servers, {}, 1, 0).action, RepairAction::kConfigure);
+  servers[3].host_id = servers[0].host_id;
+  EXPECT_EQ(PlanRepair(facts, servers, {}, 1, 0).action, RepairAction::kWait);
+  facts.members[1].condition = kDown;
+  facts.members[1].arriving = true;
+  EXPECT_EQ(PlanRepair(facts, servers, {}, 1, 0).target, ServerId(5));
+}
+
 TEST(RepairPlannerTest, AHealthyChunkNeedsNothing) {
   EXPECT_EQ(Plan(Chunk({kCurrent, kCurrent, kCurrent}), 3, 0).action, RepairAction::kNothing);
 }

@@ -30,6 +30,15 @@ TEST(SlicesTest, LongWorkIsDoneInShortSlicesUntilNothingIsLeft) {
   EXPECT_EQ(left, 0);
 }
 
+TEST(SlicesTest, AnIdleMasterGoesOnInTheNextRound) {
+  ManualClock clock;
+  Timers timers;
+  timers.set_idle(true);
+  Slices slices(clock, timers, [] { return true; });
+  slices.Run();
+  EXPECT_EQ(timers.NextTime(), clock.NowNanos() + 1);
+}
+
 TEST(SlicesTest, AClockThatStandsStillDoesNotMakeThemEndless) {
   ManualClock clock;
   Timers timers;

@@ -21,7 +21,7 @@ cairn_library(cairn_sim_workloads
           service/clone_user.cc service/register.cc service/replica_watch.cc service/snapshot_user.cc service/transaction_user.cc service/workload.cc
   DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
-  SOURCES service/administrator.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
+  SOURCES service/administrator.cc service/adoption_drill.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
           service/cluster.cc service/cold_seasons.cc service/cold_watch.cc
           service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc

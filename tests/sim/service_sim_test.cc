@@ -104,6 +104,8 @@ TEST_F(ServiceSimulator, ReadOnlyDisksGiveWhatTheyHoldAndPromiseNothing) {
   EXPECT_GT(Run(Focus::kReadOnlyDisks, 12).marks["an open chunk was recovered from read-only disks"], 0u);
 }
 
+TEST_F(ServiceSimulator, DisksOutliveTheirServers) { Run(Focus::kMovedDisks, 12); }
+
 TEST_F(ServiceSimulator, ASyncFailsExactlyIfAPowerCutTookItsWrites) {
   Sums sums = Run(Focus::kLateSync, 100);
   EXPECT_GT(sums.marks["a write survived until its sync"], 10u);

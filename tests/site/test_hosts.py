@@ -47,7 +47,7 @@ def test_a_cloned_chunkserver_is_named(site):
     with site.writer_then_failover():
         site.copy_disks("cs2", "clone2")
         site.start("clone2")
-        site.wait_finding("cs2", "has a clone", "empty its data")
+        site.wait_finding("cs2", "has a clone", "keep its data")
     site.stop("clone2")
 
 

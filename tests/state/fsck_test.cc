@@ -154,6 +154,44 @@ TEST_F(FsckTest, ALargeDirectoryIsRepairedWithoutReadingItWhileItGrows) {
   EXPECT_EQ(fs_.Attr(dir_).nlink(), 3u);
 }
 
+TEST_F(FsckTest, RangesInAnyOrderFindWhatSingleRecordsDo) {
+  for (int i = 0; i < 100; ++i) fs_.MustCreate(sub_, std::to_string(i));
+  const auto findings = [this](InodeId root, uint32_t items, const FsckRunner& run) {
+    proto::FsckResponse all;
+    do {
+      const proto::FsckResponse page = *CheckPage(fs_.txn(), root, all.cursor(), items, run);
+      all.mutable_problems()->MergeFrom(page.problems());
+      all.set_inodes_checked(all.inodes_checked() + page.inodes_checked());
+      all.set_chunks_checked(all.chunks_checked() + page.chunks_checked());
+      all.set_cursor(page.cursor());
+    } while (!all.cursor().empty());
+    return all.DebugString();
+  };
+  const FsckRunner backwards = [](size_t ranges, const auto& check) {
+    while (ranges > 0) check(--ranges);
+  };
+  for (const Damage& damage : Damages()) {
+    fs_.txn().SetSavepoint();
+    damage.seed();
+    EXPECT_EQ(findings(kRootInode, 300, backwards), findings(kRootInode, 1, {})) << damage.kind;
+    fs_.txn().RollbackToSavepoint();
+  }
+  EXPECT_EQ(findings(dir_, 300, backwards), findings(dir_, 1, {}));
+}
+
+TEST_F(FsckTest, APageFullOfProblemsFitsIntoAMessageAndLosesNone) {
+  for (int i = 0; i < 8000; ++i)
+    fs_.txn().Put(Family::kXattrs, keys::Xattr(InodeId(1ULL << 50), std::string(250, 'x') + std::to_string(i)), "");
+  int problems = 0;
+  proto::FsckResponse page;
+  do {
+    page = *CheckPage(fs_.txn(), kRootInode, page.cursor(), 10'000);
+    EXPECT_LT(page.ByteSizeLong(), 4u << 20);
+    problems += page.problems_size();
+  } while (!page.cursor().empty());
+  EXPECT_EQ(problems, 8000);
+}
+
 TEST_F(FsckTest, HealthyMetadataHasNoProblems) {
   EXPECT_TRUE(Kinds().empty());
   EXPECT_TRUE(Kinds(dir_).empty());

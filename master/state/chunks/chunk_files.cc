@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
+#include <optional>
 #include <string_view>
 #include <tuple>
 #include <utility>
@@ -64,6 +64,26 @@ auto StrengthOf(const proto::Policy& policy) {
   static constexpr std::array<std::string_view, 4> kWidths = {"server", "host", "rack", "zone"};
   return std::tuple(policy.replicas(), std::ranges::find(kWidths, policy.failure_domain()) - kWidths.begin(),
                     policy.write_quorum(), !policy.servers().empty(), !policy.storage_class().empty());
+}
+
+// The cold part that serves all of `policies`, which is not empty. Nullopt if only replicas do.
+std::optional<proto::ColdPolicy> CommonColdPart(const std::vector<proto::Policy>& policies,
+                                                const proto::Stripe& present) {
+  const proto::Policy& strongest = *std::ranges::max_element(policies, {}, StrengthOf);
+  const ColdCode code = CodeOf(strongest);
+  proto::ColdPolicy cold = strongest.cold();
+  const bool cools = cold.after_seconds() != 0;
+  cold.set_data_fragments(code.data);
+  for (const proto::Policy& policy : policies) {
+    const ColdCode other = CodeOf(policy);
+    if (cools != (policy.cold().after_seconds() != 0) || (cools && other.data != code.data))
+      return std::nullopt;
+    cold.set_after_seconds(std::max(cold.after_seconds(), policy.cold().after_seconds()));
+    cold.set_parity_fragments(std::max(cold.parity_fragments(), other.parity));
+    // Compression promises nothing, so a dispute about it is not worth a conversion.
+    if (other.compressed != code.compressed) cold.set_compress(present.compressed());
+  }
+  return cools ? cold : strongest.cold();
 }
 
 }  // namespace
@@ -134,9 +154,9 @@ Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::C
   if (!IsFrozen(reader, record)) return EffectivePolicy(reader, InodeId(record.inode()));
   if (!PoliciesDiffer(reader)) return EffectivePolicy(reader, kRootInode);
   proto::Policy strongest;
-  std::set<std::string> cold_parts;
+  std::vector<proto::Policy> for_cold;
   const auto consider = [&](proto::Policy& policy, bool with_cold) {
-    if (with_cold) cold_parts.insert(policy.cold().SerializeAsString());
+    if (with_cold) for_cold.push_back(policy);
     if (StrengthOf(policy) > StrengthOf(strongest)) strongest = std::move(policy);
   };
   for (const ChunkRef& ref : RefsOfRecord(reader, record)) {
@@ -145,10 +165,12 @@ Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::C
     consider(policy, HasName(reader, ref.inode));
     for (proto::Policy& past : PastPolicies(reader, ref, record.index())) consider(past, true);
   }
-  if (!cold_parts.empty()) strongest.clear_cold();
-  if (cold_parts.size() == 1 && !cold_parts.begin()->empty())
-    strongest.mutable_cold()->ParseFromString(*cold_parts.begin());
-  if (cold_differs != nullptr) *cold_differs = cold_parts.size() > 1;
+  if (!for_cold.empty()) {
+    const auto cold = CommonColdPart(for_cold, record.stripe());
+    strongest.clear_cold();
+    if (cold && cold->ByteSizeLong() != 0) *strongest.mutable_cold() = *cold;
+    if (cold_differs != nullptr) *cold_differs = !cold;
+  }
   if (strongest.replicas() != 0) return strongest;
   // Until it is deleted, a released chunk stays on its last volume's servers.
   const auto released = reader.Get(Family::kMeta, keys::Key(kReleasedPrefix, record.shared_id()));

@@ -33,8 +33,8 @@ bool ChunkIsBelow(const MetaReader& reader, const proto::ChunkRecord& record, In
 // failure domain, then write quorum. Policies are not mixed, because the cluster may be unable to meet the
 // mixture.
 Result<proto::Policy> PolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
-// The same, but never with the cold storage class. Either has a cold part only if all those policies agree on
-// it.
+// The same, but never with the cold storage class. Either has a cold part only if all those policies cool
+// into the same number of data fragments. It then has their longest wait and their most parities.
 Result<proto::Policy> WarmPolicyOfChunk(const MetaReader& reader, const proto::ChunkRecord& record,
                                         bool* cold_differs = nullptr);
 

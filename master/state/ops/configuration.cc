@@ -216,7 +216,9 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   record.clear_loss();
   ClearPending(&record);
   CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, PolicyOfChunk(c.txn(), before));
-  record.set_replicas(std::max(policy.replicas(), op.write_quorum()));
+  // N grows only with the members, so that repair can tell a copy that a raised policy adds from one that is missing.
+  const uint32_t reached = std::max(before.replicas(), static_cast<uint32_t>(op.members_size()));
+  record.set_replicas(std::max(std::min(policy.replicas(), reached), op.write_quorum()));
   if (op.base().seq() < before.sealed().seq() || (op.sealed() && before.writer_lease() != 0))
     RecordRecovery(chunk, {Epoch(op.epoch()), op.base().seq()}, &record);
   if (op.sealed()) {

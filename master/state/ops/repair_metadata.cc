@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "master/state/chunks/replica_sets.h"
 #include "master/state/fsck.h"
 #include "master/state/ops/ops.h"
 #include "master/state/ops/repair.h"
@@ -71,6 +72,7 @@ Result<std::string> Repair(Context& c, const proto::RepairMetadataCmd& op) {
 Status ApplyRepairMetadata(Context& c, const proto::RepairMetadataCmd& op) {
   CAIRN_RETURN_IF_ERROR(CheckNoneRolling(c.txn()));
   CAIRN_ASSIGN_OR_RETURN(std::string done, Repair(c, op));
+  DistrustChunkCounts(&c.txn());
   proto::Counters counters = LoadCounters(c.txn());
   counters.set_repairs(counters.repairs() + 1);
   Save(&c.txn(), Family::kMeta, keys::kCounters, counters);

@@ -46,6 +46,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("roll_back_is_told", ServiceRule::kRollBackIsTold, Focus::kLateSync, 100),
       Canary("writes_use_master_clock", ServiceRule::kWritesUseMasterClock, Focus::kTimes, 20),
       Canary("times_cover_chunks", ServiceRule::kTimesCoverChunks, Focus::kTimes, 20),
+      Canary("moved_seal_is_awaited", ServiceRule::kMovedSealIsAwaited, Focus::kMovedDisks, 100),
       Canary("read_only_is_amnesic", ServiceRule::kReadOnlyIsAmnesic, Focus::kReadOnlyDisks, 100),
       {"start_awaits_master", 100, {.server_rules = {chunkserver::ServerRule::kStartAwaitsMaster}, .focus = Focus::kReadOnlyDisks, .mix = 0}},
       Canary("rename_syncs_source", ServiceRule::kRenameSyncsSource, Focus::kPowerCuts, 100),

@@ -71,6 +71,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
       return mix & (kFailover | kQuotas | kCold);
     case Focus::kReadOnlyDisks:
       return mix & ~(kDrains | kRestore | kFailover);
+    case Focus::kMovedDisks:
+      return options.seed % 2 == 1 ? mix & kFailover : mix & ~(kDrains | kRestore);
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:
@@ -95,14 +97,17 @@ Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
   int64_t count =
       options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : world.Between(3, 5);
   if (options.focus == Focus::kConversions || options.focus == Focus::kReadOnlyDisks) count = 6;
-  for (NodeId node = 1; node <= count; ++node) {
-    kernel.AddMachine(node, NewClock());
-    servers.push_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node, masters.addresses(),
-                                                   options.server_rules));
-  }
+  for (; count > 0; --count) AddServer();
   if (options.focus == Focus::kConversions) servers[1]->ShareHostWith(*servers[0]);
   gateway.trace_messages = options.trace_messages;
   ImitateOlderPeers();
+}
+
+ServerNode& Cluster::AddServer() {
+  const auto node = static_cast<NodeId>(servers.size() + 1);
+  kernel.AddMachine(node, NewClock());
+  return *servers.emplace_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node,
+                                                            masters.addresses(), options.server_rules));
 }
 
 NodeClock Cluster::NewClock() {

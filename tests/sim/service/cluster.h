@@ -28,6 +28,7 @@ class Cluster {
   bool Has(Ingredient ingredient) const { return (mix & ingredient) != 0; }
   // Fills in the rules and the client's settings.
   ClientNode& AddClient(ClientNode::Options client);
+  ServerNode& AddServer();
   void SetQuiet(bool quiet);
   // Changes the policy of the root in the leader's next round.
   void ChangePolicy(std::function<void(proto::Policy&)> change);

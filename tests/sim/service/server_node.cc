@@ -16,7 +16,7 @@ ServerNode::ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, 
       node_(node),
       masters_(std::move(masters)),
       rules_(rules) {
-  disks_.emplace_back(kernel, watch);
+  disks_.push_back(std::make_unique<ModelStore>(kernel, watch));
 }
 
 void ServerNode::Boot() {
@@ -45,6 +45,7 @@ void ServerNode::Run() {
   disk().Reopen();
   std::vector<chunkserver::Disk> disks(1);
   disks[0].path = kDiskDirectory;
+  if (disk().identity().server != id()) disks[0].former_server = disk().identity().server;
   disks[0].store.reset(&disk());  // never deleted, since the process ends only by being killed
   const auto refused = [&](const Status& why) { world.Fail(NodeName(node_) + " exits: " + why.ToString()); };
   const auto server = chunkserver::ChunkServer::Start(options, std::move(disks), refused);
@@ -69,9 +70,16 @@ void ServerNode::LoseDisk() {
   LosePower();
   kernel_.WipeDisk(node_);
   const chunkserver::DiskIdentity before = disk().identity();
-  CAIRN_CHECK(disks_.emplace_back(&kernel_, &watch_)
-                  .SetIdentity(before.cluster, before.server_uuid, before.server)
+  CAIRN_CHECK(disks_.emplace_back(std::make_unique<ModelStore>(&kernel_, &watch_))
+                  ->SetIdentity(before.cluster, before.server_uuid, before.server)
                   .ok());
+}
+
+void ServerNode::TakeDiskOf(ServerNode& former) {
+  former.Crash();
+  disks_.back().swap(former.disks_.back());
+  const chunkserver::DiskIdentity& moved = disk().identity();
+  CAIRN_CHECK(former.disk().SetIdentity(moved.cluster, moved.server_uuid, moved.server).ok());
 }
 
 void ServerNode::Destroy() {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,7 @@ class ServerNode {
   ServerId id() const { return ServerId(node_); }
   NodeId host() const { return host_; }
   void ShareHostWith(const ServerNode& other) { host_ = other.host_; }
-  ModelStore& disk() { return disks_.back(); }
+  ModelStore& disk() { return *disks_.back(); }
   // Of the history mark that would survive a power cut.
   uint64_t WitnessedLogIndex() const;
 
@@ -33,6 +34,8 @@ class ServerNode {
   void LosePower();
   // It goes on under its id, as a server that has other disks would.
   void LoseDisk();
+  // In place of its own, to adopt it. `former` stops, and is left with an empty one.
+  void TakeDiskOf(ServerNode& former);
   void Destroy();
   bool destroyed() const { return destroyed_; }
 
@@ -46,7 +49,7 @@ class ServerNode {
   NodeId host_ = node_;
   const std::vector<std::string> masters_;
   const chunkserver::ServerRules rules_;
-  std::deque<ModelStore> disks_;
+  std::deque<std::unique_ptr<ModelStore>> disks_;
   bool destroyed_ = false;
 };
 

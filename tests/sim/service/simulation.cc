@@ -3,6 +3,7 @@
 #include <deque>
 #include <optional>
 
+#include "tests/sim/service/adoption_drill.h"
 #include "tests/sim/service/applications.h"
 #include "tests/sim/service/cluster.h"
 #include "tests/sim/service/cold_seasons.h"
@@ -116,6 +117,7 @@ class Simulation {
     if (focus == Focus::kPowerCuts) return RunPowerCutDrill(cluster_, InUse().site());
     if (focus == Focus::kTimes) return RunTimesDrill(cluster_, InUse().site());
     if (focus == Focus::kReadOnlyDisks) return RunReadOnlyDrill(cluster_, InUse().site());
+    if (focus == Focus::kMovedDisks) return RunAdoptionDrill(cluster_, InUse().site());
     if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);

@@ -10,6 +10,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/replica_sets.h"
 #include "master/state/fsck.h"
 #include "master/state/queries.h"
 
@@ -145,8 +146,22 @@ std::string Wholeness::ConditionOf(ChunkId chunk, ServerId server) const {
   return difference == nullptr ? "as it should be" : master::ConditionName(difference->condition) + " (" + difference->detail + ")";
 }
 
+static bool CountersAgreeWithChunks(const master::MetaReader& meta) {
+  std::map<master::ReplicaSet, std::pair<uint64_t, uint64_t>> counted, found;
+  master::ForEachReplicaSet(meta, [&](const master::ReplicaSet& set, master::ChunkCount count) { counted[set] = {count.chunks, count.bytes}; });
+  for (master::ChunkCursor all; const ChunkId chunk = all.Next(meta);) {
+    const auto record = master::LoadChunk(meta, chunk);
+    if (!record || record->state() == proto::CHUNK_DELETING) continue;
+    auto& [chunks, bytes] = found[master::ReplicaSet::Of(*record)];
+    ++chunks;
+    bytes += master::StoredBytesPerMember(*record);
+  }
+  return !master::AllChunksCounted(meta) || counted == found;
+}
+
 // Names, sizes, chunks and lists of the master agree with one another (what `cairn fsck` looks at).
 void Wholeness::CheckMetadata() const {
+  if (!CountersAgreeWithChunks(master_.core()->txn())) return world_.Fail("promise 7: the counters per replica set contradict the chunks");
   std::string cursor;
   do {
     const auto page = master::CheckPage(master_.core()->txn(), kRootInode, cursor, 10'000);
