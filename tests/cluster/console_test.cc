@@ -241,6 +241,9 @@ TEST_F(ConsoleTest, ValuesAreTheCommandLinesAndAKilledServerShowsByItself) {
   EXPECT_EQ(Server(3)["host_name"], host);
   Visit("#/topology");
   EXPECT_TRUE(browser_->Wait(Has("#page", std::string("host ") + host)));
+  browser_->Run(Click(".rack button"));
+  EXPECT_TRUE(browser_->Wait(Has("#dialog .impact", "could not be written (9 files)"))) << browser_->Run("return " + Text("#dialog"));
+  browser_->Run(Click("#dialog .actions button"));
   Visit("#/servers");
   EXPECT_TRUE(browser_->Wait(Has("#page", "store-3 (cs3)")));
 
@@ -362,7 +365,7 @@ TEST_F(ConsoleTest, TwoUpdatesAtOnceDoNotMakeAChartDoubleBack) {
   EXPECT_EQ(browser_->Run("return times.every((time, i) => i === 0 || time > times[i - 1])"), true);
 }
 
-TEST_F(ConsoleTest, ARunningRebalanceShowsABarForEachServer) {
+TEST_F(ConsoleTest, ARunningRebalanceShowsABarAndATargetForEachServer) {
   WriteFiles();
   cluster_->Up({"--chunkservers", "4", "--only", "cs4"});
   ASSERT_TRUE(cluster_->WaitHealthy(30'000));
@@ -370,9 +373,50 @@ TEST_F(ConsoleTest, ARunningRebalanceShowsABarForEachServer) {
   EXPECT_TRUE(WaitUntil(
       [&] {
         cluster_->Cairn({"rebalance", "apply", "--threshold=0", "--rate=64KiB/s"});
-        return browser_->Wait("return document.querySelectorAll('#page .plan .bar').length === 4", 5000);
+        return browser_->Wait("return document.querySelectorAll('#page .current .bar .mark').length === 4", 5000);
       },
       90'000));
+}
+
+TEST_F(ConsoleTest, TwentyServersWith240DisksFitAScreen) {
+  Visit("#/overview");
+  std::string script;
+  std::getline(std::ifstream(CAIRN_SOURCE_DIR "/tests/console/large_cluster.js"), script, '\0');
+  browser_->Run(script);
+  ASSERT_TRUE(browser_->Wait(Has("#up", "20 of 20")));
+  EXPECT_TRUE(browser_->Wait(Has("#page", "215,678,901 chunks")));
+  EXPECT_EQ(browser_->Run("return [...document.querySelectorAll('.clause')].filter((e) => e.offsetHeight > 30).length"), 0);
+  for (const int width : {360, 1280}) {
+    browser_->Resize(width, 900);
+    for (const std::string page : {"#/overview", "#/topology", "#/servers", "#/server/3", "#/rebalance"}) {
+      Visit(page);
+      ExpectWhole("large " + std::to_string(width) + " " + page);
+    }
+  }
+  const std::string fits = "return document.querySelector('#page table').getBoundingClientRect().bottom <= innerHeight";
+  const std::string rows = "return document.querySelectorAll('#page tbody tr').length";
+  for (const char* text : {"73.50 %", "west / <i>r4", "<i>ssd, hdd"}) ASSERT_TRUE(browser_->Wait(Has("#page table", text))) << text;
+  EXPECT_EQ(browser_->Run(fits), true);
+  EXPECT_EQ(browser_->Run(rows), 20);
+  for (const char* first : {"(cs20)", "(cs8)"}) {
+    browser_->Run(Click("[data-sort=Used]"));
+    EXPECT_EQ(browser_->Run(Has("#page tbody tr", first)), true) << first;
+  }
+  browser_->Run(Click("[data-fold='7']"));
+  Visit("#/rebalance");
+  EXPECT_EQ(browser_->Run(rows), 32);
+  browser_->Run(Click("[data-fold='7']"));
+  EXPECT_EQ(browser_->Run("return asked.every((one) => one.targets_only) && asked.length <= 1 + performance.now() / 30000"), true);
+  browser_->Run(Click("[data-action=plan]"));
+  ASSERT_TRUE(browser_->Wait(Has("#page .plan", "74.00 %")));
+  EXPECT_EQ(browser_->Run(fits), true);
+  ExpectWhole("large plan");
+
+  Visit("#/topology");
+  browser_->Run(Click(".rack button"));
+  for (const char* text : {"at least 9876 files", "missing in rack <i>r4"}) EXPECT_TRUE(browser_->Wait(Has("#dialog", text))) << text;
+  EXPECT_EQ(browser_->Run("return asked.at(-1).quick"), true);
+  ExpectQuiet("a large cluster");
 }
 
 TEST_F(ConsoleTest, APlanMovesNothingBeforeItIsApplied) {
@@ -437,7 +481,7 @@ TEST_F(SecureConsoleTest, TenantsAndTheTrashAreManagedAfterALogin) {
     ASSERT_EQ(WriteFile(cluster_->Path(name), "content"), 0);
     std::filesystem::remove(cluster_->Path(name));
   }
-  for (const std::string page : {"#/overview", "#/topology", "#/servers", "#/masters", "#/volumes"}) {
+  for (const std::string page : {"#/overview", "#/topology", "#/servers", "#/masters", "#/rebalance", "#/volumes"}) {
     Visit(page);
     ExpectWhole("without a login " + page);
   }

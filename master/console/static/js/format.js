@@ -1,4 +1,4 @@
-// Numbers as `cairn` prints them. 64-bit numbers arrive as text.
+// Numbers as `cairn` prints them, but long counts in groups of three. 64-bit numbers arrive as text.
 
 export const n = (value) => Number(value || 0);
 
@@ -43,8 +43,9 @@ export function percent(part, whole, digits = 0) {
 }
 const digits = (value) => (value >= 100 ? Math.round(value) : Number(value.toPrecision(2)));
 export const ms = (value) => (value >= 1000 ? `${digits(value / 1000)} s` : `${digits(value)} ms`);
-export const perSecond = (value) => `${digits(value)}/s`;
-export const count = (value) => String(Math.round(value));
+export const perSecond = (value) => `${value >= 100 ? count(value) : digits(value)}/s`;
+const kGroups = new Intl.NumberFormat("en-US", { useGrouping: "min2", maximumFractionDigits: 0 });
+export const count = (value) => kGroups.format(n(value));
 
 export function dateTime(unixMs) {
   const at = new Date(n(unixMs));
@@ -66,7 +67,7 @@ export function mode(attr) {
 }
 
 export const stamp = (value) => (value ? `${n(value.epoch)}:${n(value.seq)}` : "–");
-export const plural = (count, one, many = `${one}s`) => `${count} ${n(count) === 1 ? one : many}`;
+export const plural = (value, one, many = `${one}s`) => `${count(value)} ${n(value) === 1 ? one : many}`;
 // What administrators call servers ("cairn server set"), as of the last status.
 const names = new Map();
 export function noteServerNames(servers) {

@@ -31,26 +31,29 @@ export function facts(pairs) {
 // [name, number, kind when it is not zero]
 export function counts(rows) {
   return h("dl", { class: "counts" }, rows.map(([name, value, kind]) =>
-    [h("dt", {}, name), h("dd", { class: f.n(value) === 0 ? "zero" : kind || "" }, String(value))]));
+    [h("dt", {}, name), h("dd", { class: f.n(value) === 0 ? "zero" : kind || "" }, f.count(value))]));
 }
 
+// A column with `sort` has a button for a title, and the one that orders the rows has `order`.
 export function table(columns, rows, none) {
   if (rows.length === 0) return empty(none || "Nothing here");
   return h("div", { class: "scroll" }, h("table", {},
     h("thead", {}, h("tr", {}, columns.map((column) =>
-      h("th", { class: [column.num && "num", column.wide && "wide"].filter(Boolean).join(" ") || undefined, scope: "col" }, column.title)))),
+      h("th", { class: [column.num && "num", column.wide && "wide"].filter(Boolean).join(" ") || undefined, scope: "col", "aria-sort": column.order },
+        column.sort ? h("button", { class: "plain", type: "button", "data-sort": column.title, onclick: column.sort }, column.title) : column.title)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, i) =>
       h("td", { "data-label": (i > 0 || columns[i].num) && columns[i].title || undefined, class: [columns[i].num && "num", columns[i].wide && "wide", columns[i].text && "text"].filter(Boolean).join(" ") || undefined }, cell)))))));
 }
 
 // How full: above 80 and 90 percent it is told by colour, and by the number beside it.
 const fullness = (share) => (share >= 0.9 ? "bad" : share >= 0.8 ? "warn" : "");
-export function bar(share, { thin = false, label = "", kind, rest = 0 } = {}) {
+export function bar(share, { thin = false, label = "", kind, rest = 0, mark } = {}) {
   const width = (value) => `${Math.min(100, Math.max(value > 0 ? 0.7 : 0, value * 100)).toFixed(1)}%`;
   return h("span", { class: `bar ${thin ? "thin" : ""} ${kind ?? fullness(share + rest)}`.trim(), role: "img",
                      "aria-label": label || `${Math.round(share * 100)} %` },
            h("i", { style: { width: width(share) } }),
-           rest > 0 && h("i", { class: "rest", style: { left: width(share), width: width(rest) } }));
+           rest > 0 && h("i", { class: "rest", style: { left: width(share), width: width(rest) } }),
+           mark !== undefined && h("i", { class: "mark", style: { left: width(mark) } }));
 }
 
 // Space of disks: what chunks take, what others take, what is free.
@@ -74,6 +77,13 @@ export function serverKind(server) {
   if (server.state !== "up") return server.mode === "maintenance" ? "warn" : "bad";
   const disk = server.disks.some((one) => diskKind(one.state) === "bad");
   return disk || server.unreachable ? "bad" : server.mode !== "in service" || server.downs_last_hour >= 3 || server.slow ? "warn" : "ok";
+}
+// One phrase for each state but "ok": after a power cut, all disks of a server have the same.
+export function diskNotes({ disks }) {
+  return [...new Set(disks.map((disk) => disk.state))].filter((state) => state !== "ok").map((state) => {
+    const those = disks.filter((disk) => disk.state === state);
+    return those.length === 1 ? `disk ${those[0].path} is ${state}` : `${those.length} disks are ${state}`;
+  });
 }
 export const stateTag = (server) => tag(server.state === "up" ? "ok" : serverKind(server), server.state);
 export function modeText(server) {
@@ -106,7 +116,7 @@ export const memberTags = (chunk) => h("span", { class: "row" }, chunk.members.m
 export function impactView(impact, refusals = [], action = "") {
   if (!impact) return null;
   const drain = action === "SERVER_DRAIN", pause = action === "SERVER_MAINTENANCE";
-  const files = (count) => (f.n(count) ? ` (${f.plural(count, "file")})` : "");
+  const files = (count) => (f.n(count) ? ` (${impact.files_incomplete ? "at least " : ""}${f.plural(count, "file")})` : "");
   const eta = f.n(impact.eta_seconds) ? `, about ${f.about(impact.eta_seconds)} at the speed measured so far` : "";
   return h("div", { class: "stack impact" },
     refusals.length
@@ -122,6 +132,9 @@ export function impactView(impact, refusals = [], action = "") {
       ...(drain || pause ? [] : [[`that would be lost${files(impact.files_lost)}`, impact.chunks_lost, "bad"]]),
       ...(pause ? [] : [["that find no other server", impact.chunks_homeless, "bad"]]),
     ]),
+    !pause && impact.missing_room && !refusals.some((why) => why.includes(impact.missing_room)) && h("p", { class: "note bad" }, impact.missing_room),
+    !pause && impact.fit_estimated && f.n(impact.chunks_homeless) > 0 &&
+      h("p", { class: "muted small" }, "What finds no other server is estimated, by the strictest policy that the chunks may have."),
     drain && h("p", { class: "small" }, "No chunk has fewer copies meanwhile."),
     !pause && h("p", { class: "muted small" }, `${f.bytes(impact.bytes_to_copy)} to copy, ${f.bytes(impact.free_bytes_elsewhere)} free on the other servers${eta}`),
     impact.example_paths.length && (impact.example_kind === "homeless" ? !pause : !drain)

@@ -3,10 +3,14 @@ import { chart } from "../js/chart.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
 import { kRanges, Series } from "../js/history.js";
-import { bar, card, counts, dot, eventRow, facts, head, healthKind, segments, serverKind, serverLink, space, tag, securityMode } from "../js/parts.js";
+import { bar, card, counts, diskNotes, dot, eventRow, facts, head, healthKind, segments, serverKind, serverLink, space, tag, securityMode } from "../js/parts.js";
 
 const history = new Series();
 const state = { seconds: 300 };
+
+// A value that is too long for its card breaks between its clauses.
+const clauses = (text) => text.split(/(?<=,) /).map((clause, i) => [i > 0 && " ", h("span", { class: "clause" }, clause)]);
+const figures = (pairs) => facts(pairs.filter(Boolean).map(([name, value]) => [name, typeof value === "string" ? clauses(value) : value]));
 
 function health(status) {
   const notes = [...status.reasons.map((text) => ["bad", text]), ...status.warnings.map((text) => ["warn", text])];
@@ -32,7 +36,7 @@ function capacity(status) {
     h("div", { class: "stack" },
       h("p", { class: "big" }, f.bytes(free), h("small", {}, ` free of ${f.bytes(all)} usable`)),
       bar(raw ? chunks / raw : 0, { rest: raw ? others / raw : 0, label: `${f.bytes(chunks)} of chunks, ${f.bytes(others)} of others` }),
-      facts([
+      figures([
         ["Raw", `${f.bytes(status.raw_free_bytes)} free of ${f.bytes(status.raw_bytes)}`],
         ["Taken", `${f.bytes(chunks)} by chunks, ${f.bytes(others)} by others`],
         ["Content", `${f.plural(status.inodes, "inode")}, ${f.plural(status.chunks, "chunk")}`],
@@ -55,17 +59,18 @@ function chunks(status) {
 function job({ kind, unit, done, total, seconds_left: left }) {
   const all = unit === "bytes" ? f.bytes(total) : f.plural(total, unit.slice(0, -1)), share = f.percent(f.n(done), f.n(total));
   return h("div", {},
-    h("p", { class: "small" }, `${kind}: ${share} of ${all}${f.n(left) ? `, about ${f.about(left)} left` : ""}`),
+    h("p", { class: "small" }, clauses(`${kind}: ${share} of ${all}${f.n(left) ? `, about ${f.about(left)} left` : ""}`)),
     bar(f.n(done) / Math.max(1, f.n(total)), { kind: "", label: share }));
 }
 
 function work(status) {
   const balance = status.rebalance;
   return card("Repair and balance", null, h("div", { class: "stack" },
-    facts([
-      ["Repairs and moves", `${status.repairs_running} running, ${status.repairs_queued} queued`],
+    figures([
+      ["Copies", `${f.count(status.repairs_running)} running, ${f.count(status.repairs_queued)} queued`],
       ["Repaired", `${f.plural(status.repaired_chunks, "chunk")}, ${f.bytes(f.n(status.repaired_bytes) - f.n(status.moved_bytes))} sent`],
-      ["Quorum reads", `${f.plural(status.replicas_outvoted, "replica")} outvoted, ${f.plural(status.chunks_disputed, "chunk")} disputed`],
+      ["Outvoted", f.plural(status.replicas_outvoted, "replica")],
+      ["Disputed", f.plural(status.chunks_disputed, "chunk")],
       ["Moved", `${f.plural(status.moved_chunks, "chunk")}, ${f.bytes(status.moved_bytes)}`],
       ["Balance", h("a", { href: "#/rebalance" }, `${balance.state}${balance.scope && balance.state !== "idle" ? ` (${balance.scope})` : ""}, spread ${balance.spread_percent.toFixed(2)} %`)],
     ]),
@@ -77,9 +82,9 @@ function coldData(cold) {
   return card("Cold data", null, h("div", { class: "stack" },
     h("p", { class: "big" }, f.bytes(Math.abs(saved)), h("small", {}, saved < 0 ? " more than replicas" : " saved")),
     done < all && bar(done / all, { kind: "", label: f.percent(done, all) }),
-    facts([
+    figures([
       ["Coded", `${f.bytes(done)} in ${f.plural(cold.coded_chunks, "chunk")}, stored in ${f.bytes(cold.stored_bytes)}`],
-      ["To convert", `${f.plural(cold.cooling_chunks, "chunk")} to fragments, ${cold.warming_chunks} to replicas`],
+      ["To convert", `${f.plural(cold.cooling_chunks, "chunk")} to fragments, ${f.count(cold.warming_chunks)} to replicas`],
       ["Kept as replicas", f.plural(cold.kept_chunks, "chunk")],
     ])));
 }
@@ -94,7 +99,7 @@ function attention(status) {
       : server.unreachable ? `unreachable at ${server.address}`
       : server.mode !== "in service" ? server.mode
       : server.downs_last_hour >= 3 ? `went down ${server.downs_last_hour} times within the hour`
-      : server.slow ? `slow: ${server.slow}` : "has a failed, read-only, hung or missing disk";
+      : server.slow ? `slow: ${server.slow}` : diskNotes(server).join("; ");
     rows.push(h("li", { class: "row", "data-key": server.server }, dot(kind), serverLink(server.server), h("span", { class: "muted" }, why)));
   }
   const up = status.servers.filter((server) => server.state === "up").length;
@@ -105,7 +110,7 @@ function attention(status) {
 function lastBackup(metadata) {
   if (!f.n(metadata.backup_interval_seconds)) return "not scheduled";
   const seconds = f.n(metadata.last_backup_unix_seconds);
-  return seconds ? new Date(seconds * 1000).toLocaleString() : "none yet";
+  return seconds ? f.dateTime(seconds * 1000) : "none yet";
 }
 
 function leadership(group) {
@@ -139,17 +144,17 @@ export default {
   load: () => history.update(),
   view({ status, group, render }) {
     return [
-      h("div", { class: "grid" }, health(status), capacity(status), chunks(status), work(status), attention(status),
-        card("Master", null, facts([
+      h("div", { class: "grid three" }, health(status), capacity(status), chunks(status), work(status), attention(status),
+        card("Master", null, figures([
           status.master_group?.etcd && ["Leader", leadership(status.master_group)],
           ["Sessions", h("a", { href: "#/sessions" }, f.n(status.courtesy_sessions) ? `${status.sessions}, and ${status.courtesy_sessions} silent` : String(status.sessions))],
-          ["Read leases", `${status.read_leases ?? 0} of ${status.read_lease_budget ?? "any number"}`],
+          ["Read leases", `${f.count(status.read_leases)} of ${f.n(status.read_lease_budget) ? f.count(status.read_lease_budget) : "any number"}`],
           ["Log", `entry ${status.log_index}`],
           ["On disk", `up to ${status.durable_index}`],
           ["Version", status.version],
           ["Feature level", `${status.metadata.feature_level} of ${status.metadata.max_feature_level}`],
           ["Last backup", lastBackup(status.metadata)],
-          ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${status.metadata.held_replicas} held`],
+          ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${f.count(status.metadata.held_replicas)} held`],
         ]))),
       status.cold && coldData(status.cold),
       head("Load", segments("Range", kRanges, state.seconds, (seconds) => { state.seconds = seconds; render(); })),

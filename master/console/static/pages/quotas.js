@@ -32,7 +32,7 @@ export default {
   view: ({ data }) => [
     head("Quotas", h("button", { type: "button", "data-create": true, onclick: () => set(null) }, "Set a quota…")),
     data.count?.counting && h("p", { class: "note warn" },
-      `Usage is too low until all existing files are counted: ${data.count.counted_inodes} of ${data.count.total_inodes} so far.`),
+      `Usage is too low until all existing files are counted: ${f.count(data.count.counted_inodes)} of ${f.count(data.count.total_inodes)} so far.`),
     flushCard(null, null, table(
       [{ title: "Directory", text: true }, { title: "Space" }, { title: "Inodes" }, { title: "Actions" }],
       data.quotas.map((one) => [

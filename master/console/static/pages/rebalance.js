@@ -3,9 +3,33 @@ import { get, post } from "../js/api.js";
 import { confirmChange, toast } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
-import { bar, card, empty, facts, flushCard, head, serverLink, table, tag } from "../js/parts.js";
+import { bar, card, flushCard, head, tag } from "../js/parts.js";
+import { planSummary, planTable, useTable } from "../js/use_table.js";
 
-const state = { threshold: "1", rate: "", plan: null, problem: "" };
+const kTargetsPeriodMs = 30000;
+const state = { threshold: "1", rate: "", plan: null, planning: false, problem: "" };
+const targets = { plan: null, problem: "", due: 0 };
+
+// Not the page's `load`: the page must show without a login, and while the master is busy with another plan.
+async function updateTargets(status, render) {
+  if (status.without_names) targets.plan = null;
+  if (status.without_names || performance.now() < targets.due) return;
+  targets.due = Infinity;
+  try {
+    Object.assign(targets, { plan: (await post("rebalance", { action: "REBALANCE_PLAN", targets_only: true })).plan, problem: "" });
+  } catch (error) {
+    Object.assign(targets, { plan: null, problem: error.message });
+  }
+  targets.due = performance.now() + kTargetsPeriodMs;
+  render();
+}
+
+function targetsText({ without_names: anonymous, rebalance: balance }) {
+  if (anonymous) return "Log in to see the targets";
+  if (targets.problem) return `No targets: ${targets.problem}`;
+  if (balance.scope && balance.state !== "idle") return "The targets are for all servers and files, not for this plan's scope";
+  return "A target is the use that racks, classes and policies let a server reach";
+}
 
 async function parseRate(rate) {
   const { value, warning } = await get("parse", { rate });
@@ -28,44 +52,23 @@ function rateText(value) {
 }
 
 async function preview(render) {
+  state.planning = true;
+  render();
   try {
     state.plan = (await post("rebalance", { action: "REBALANCE_PLAN", ...await tuning() })).plan;
     state.problem = "";
   } catch (error) {
     state.problem = error.message;
   }
+  state.planning = false;
   render();
 }
 
-const planText = (plan) => (f.n(plan.moves) === 0 ? "Nothing to move: every server is within the threshold, and so are its disks."
+const planText = (plan) => (f.n(plan.moves) === 0
+  ? (plan.limited_by ? "Nothing can move." : "Nothing to move: every server is within the threshold, and so are its disks.")
   : `${f.plural(plan.moves, "move")} of ${f.bytes(plan.bytes)}${f.n(plan.eta_seconds) ? `, about ${f.about(plan.eta_seconds)}` : ""}; ${f.n(plan.fewest_copies) ? `every chunk keeps at least ${plan.fewest_copies} copies all the time` : "all between the disks of a server"}.`);
 
-function planTable(plan) {
-  const share = (used, server) => (f.n(server.capacity_bytes) ? f.n(used) / f.n(server.capacity_bytes) : 0);
-  const cell = (used, server) => h("span", { class: "row" }, bar(share(used, server)), h("span", { class: "nowrap" }, f.percent(f.n(used), f.n(server.capacity_bytes), 2)));
-  return h("div", { class: "plan" }, table(
-    [{ title: "Server" }, { title: "Capacity", num: true, wide: true }, { title: "Used now" }, { title: "Used after" }, { title: "Moves out", num: true }, { title: "Moves in", num: true }],
-    plan.servers.flatMap((server) => [
-      [serverLink(server.server), f.bytes(server.capacity_bytes), cell(server.used_bytes, server), cell(server.used_after, server), server.moves_out, server.moves_in],
-      // Which of its disks gives and takes is the server's choice: about.
-      ...(server.disks.length < 2 ? [] : server.disks.map((disk) => [h("code", { class: "small muted" }, disk.path), f.bytes(disk.capacity_bytes), cell(disk.used_bytes, disk), cell(disk.used_after, disk), "", ""])),
-    ]),
-    "No servers to balance"));
-}
-
-function useTable(servers) {
-  const row = (name, disks) => {
-    const sum = (key) => disks.reduce((total, disk) => total + f.n(disk[key]), 0);
-    const used = sum("used_bytes"), all = used + sum("free_bytes");
-    return [name, f.bytes(used), h("span", { class: "row" }, bar(all ? used / all : 0), h("span", { class: "nowrap" }, f.percent(used, all, 2)))];
-  };
-  return h("div", { class: "plan" }, table([{ title: "Server" }, { title: "Stored", num: true }, { title: "Used now" }],
-    servers.flatMap(({ server, disks }) => [
-      row(serverLink(server), disks),
-      ...(disks.length < 2 ? [] : disks.map((disk) => row(h("code", { class: "small muted" }, disk.path), [disk]))),
-    ]),
-    "No servers"));
-}
+const limitNote = (plan) => plan.limited_by && h("p", { class: "note warn" }, `It gets no closer: ${plan.limited_by}`);
 
 function change(title, text, request, label, refresh, outcome) {
   confirmChange({
@@ -74,7 +77,7 @@ function change(title, text, request, label, refresh, outcome) {
   });
 }
 
-async function applyPlan(refresh) {
+async function applyPlan(servers, refresh) {
   let request;
   try { request = await tuning(); } catch (error) { return toast(error.message); }
   confirmChange({
@@ -83,7 +86,7 @@ async function applyPlan(refresh) {
     label: "Apply",
     preview: async () => {
       const { plan } = await post("rebalance", { action: "REBALANCE_PLAN", ...request });
-      return { content: [h("p", {}, planText(plan)), planTable(plan)], refused: f.n(plan.moves) === 0 };
+      return { content: [h("p", {}, planText(plan)), limitNote(plan), planSummary(servers, plan)], refused: f.n(plan.moves) === 0 };
     },
     apply: async () => {
       await post("rebalance", { action: "REBALANCE_APPLY", ...request });
@@ -114,11 +117,42 @@ function settings(balance, refresh) {
   }, { rate: rateText(balance.bytes_per_second), window: balance.window, automatic: balance.automatic });
 }
 
+function stateCard(balance) {
+  const planned = f.n(balance.planned_bytes), moved = f.n(balance.moved_bytes), running = balance.state === "running";
+  const details = [
+    ["Plan", balance.state === "idle" ? null : `${balance.by_hand ? "by hand" : "automatic"}, ${f.bytes(moved)}${planned ? ` of ${f.bytes(planned)}` : ""} moved, ${f.plural(balance.moves_running, "move")} under way`],
+    ["Last plan", balance.state === "idle" && f.n(balance.number) ? `${f.plural(balance.moved_chunks, "chunk")}, ${f.bytes(moved)} moved` : null],
+    ["Scope", balance.scope || (balance.state === "idle" ? null : "all servers and files")],
+    ["Rate", `${f.n(balance.bytes_per_second) ? f.rate(balance.bytes_per_second) : "paced by the disks"}${running ? `, now ${f.rate(balance.effective_bytes_per_second)}` : ""}`],
+    ["Time left", f.n(balance.progress?.seconds_left) ? f.about(balance.progress.seconds_left) : null],
+    ["Yields", balance.yielding],
+    ["Automatic", balance.automatic ? `beyond ${balance.automatic_threshold_percent} % of spread` : "off"],
+    ["Window", balance.window ? `${balance.window}${balance.in_window ? "" : " (not now)"}` : "always"],
+  ];
+  return card(null, null, h("div", { class: "list" },
+    h("p", { class: "row" }, tag({ running: "info", paused: "warn" }[balance.state] || "ok", balance.state),
+      planned > 0 && balance.state !== "idle" && h("span", { class: "grow" }, bar(moved / planned, { kind: "", label: f.percent(moved, planned) })),
+      h("span", { class: "muted" }, `spread ${balance.spread_percent.toFixed(2)} % between the fullest and the emptiest server`)),
+    h("p", { class: "details small" }, details.map(([name, value]) => value && h("span", {}, h("span", { class: "muted" }, name), " ", value)))));
+}
+
+function planForm(servers, refresh, render) {
+  const field = (label, name, more) => h("label", { class: "check" }, label,
+    h("input", { name, value: state[name], oninput: (event) => { state[name] = event.target.value; }, ...more }));
+  return h("form", { class: "row", onsubmit: (event) => { event.preventDefault(); preview(render); } },
+    field("Threshold in percent", "threshold", { inputmode: "decimal", size: 4, title: "Every server ends within so many percent of its capacity of its target" }),
+    field("Rate per second", "rate", { size: 9, placeholder: "as set" }),
+    h("button", { "data-action": "plan", disabled: state.planning }, state.planning ? "Planning…" : "Preview a plan"),
+    f.n(state.plan?.moves) > 0 && h("button", { class: "primary", type: "button", "data-action": "apply", onclick: () => applyPlan(servers, refresh) }, "Apply this plan…"),
+    state.plan && h("button", { type: "button", "data-action": "close", onclick: () => { state.plan = null; render(); } }, "Close preview"));
+}
+
 export default {
   title: "Rebalance",
+  enter() { state.plan = null; },
   view({ status, refresh, render }) {
     const balance = status.rebalance;
-    const planned = f.n(balance.planned_bytes), moved = f.n(balance.moved_bytes);
+    updateTargets(status, render);
     const running = balance.state === "running", paused = balance.state === "paused";
     return [
       head("Rebalance",
@@ -127,32 +161,12 @@ export default {
           : h("button", { type: "button", "data-action": "pause", onclick: () => change("Pause balancing", "Moves under way are finished; no further ones begin, also no automatic ones.", { action: "REBALANCE_PAUSE" }, "Pause", refresh, "Balancing pauses.") }, "Pause"),
         (running || paused) && h("button", { type: "button", "data-action": "cancel", onclick: () => change("Cancel the plan", "Moves under way are finished, the rest is dropped.", { action: "REBALANCE_CANCEL" }, "Cancel the plan", refresh, "The plan is cancelled.") }, "Cancel plan"),
         h("button", { type: "button", "data-action": "settings", onclick: () => settings(balance, refresh) }, "Settings…")),
-      h("div", { class: "grid two" },
-        card("State", null, h("div", { class: "stack" },
-          h("p", { class: "row" }, tag(running ? "info" : paused ? "warn" : "ok", balance.state), h("span", { class: "muted" }, `spread ${balance.spread_percent.toFixed(2)} % between the fullest and the emptiest server`)),
-          planned > 0 && balance.state !== "idle" && bar(moved / planned, { kind: "", label: f.percent(moved, planned) }),
-          facts([
-            ["Plan", balance.state === "idle" ? null : `${balance.by_hand ? "by hand" : "automatic"}, ${f.bytes(moved)}${planned ? ` of ${f.bytes(planned)}` : ""} moved, ${f.plural(balance.moves_running, "move")} under way`],
-            ["Last plan", balance.state === "idle" && f.n(balance.number) ? `${f.plural(balance.moved_chunks, "chunk")}, ${f.bytes(moved)} moved` : null],
-            ["Scope", balance.scope || (balance.state === "idle" ? null : "all servers and files")],
-            ["Rate", `${f.n(balance.bytes_per_second) ? f.rate(balance.bytes_per_second) : "paced by the disks"}${running ? `, now ${f.rate(balance.effective_bytes_per_second)}` : ""}`],
-            ["Time left", f.n(balance.progress?.seconds_left) ? f.about(balance.progress.seconds_left) : null],
-            ["Yields", balance.yielding],
-            ["Automatic", balance.automatic ? `beyond ${balance.automatic_threshold_percent} % of spread` : "off"],
-            ["Window", balance.window ? `${balance.window}${balance.in_window ? "" : " (not now)"}` : "always"],
-          ]))),
-        card("Plan", "changes nothing", h("form", { class: "stack", onsubmit: (event) => { event.preventDefault(); preview(render); } },
-          h("div", { class: "actions" },
-            h("label", { class: "field" }, "Threshold in percent", h("input", { name: "threshold", inputmode: "decimal", size: 8, value: state.threshold, oninput: (event) => { state.threshold = event.target.value; } })),
-            h("label", { class: "field" }, "Rate per second", h("input", { name: "rate", size: 10, placeholder: "as set", value: state.rate, oninput: (event) => { state.rate = event.target.value; } })),
-            h("button", { "data-action": "plan" }, "Preview")),
-          h("p", { class: "muted small" }, "Every server ends within so many percent of its capacity of the mean."),
-          state.problem && h("p", { class: "note bad" }, state.problem)))),
+      stateCard(balance),
+      planForm(status.servers, refresh, render),
+      state.problem && h("p", { class: "note bad" }, state.problem),
       state.plan
-        ? flushCard("Planned", planText(state.plan), planTable(state.plan),
-            state.plan.limited_by && h("p", { class: "empty" }, `It gets no closer: ${state.plan.limited_by}`),
-            f.n(state.plan.moves) > 0 && h("div", { class: "empty" }, h("button", { class: "primary", type: "button", "data-action": "apply", onclick: () => applyPlan(refresh) }, "Apply this plan…")))
-        : running ? flushCard("Servers and disks", null, useTable(status.servers)) : empty("A preview shows each server before and after, and how long it takes"),
+        ? [limitNote(state.plan), flushCard("Planned", planText(state.plan), planTable(status.servers, state.plan, render))]
+        : flushCard("Servers", targetsText(status), useTable(status.servers, targets.plan, render)),
     ];
   },
 };

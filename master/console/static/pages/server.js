@@ -31,7 +31,7 @@ async function parseSeconds(text) {
 function change(id, action, refresh) {
   const { verb, text, preview, danger } = kActions[action];
   const body = async (its, more) => ({
-    server: id, action, reason: its.reason || "", force: Boolean(its.force) && !more.preview,
+    server: id, action, quick: true, reason: its.reason || "", force: Boolean(its.force) && !more.preview,
     seconds: action === "SERVER_MAINTENANCE" ? await parseSeconds(its.duration) : "0", ...more,
   });
   confirmChange({
@@ -69,10 +69,10 @@ function drain(server, chunks) {
   if (server.mode !== "draining" && server.mode !== "drained") return null;
   return card("Drain", server.mode === "drained" ? "it is empty" : f.n(chunks.eta_seconds) ? `about ${f.about(chunks.eta_seconds)} left` : null,
     h("div", { class: "stack" },
-      h("p", {}, `${f.plural(left, "chunk")} (${f.bytes(chunks.bytes)}) still on it, ${chunks.moved} of ${start} moved`),
+      h("p", {}, `${f.plural(left, "chunk")} (${f.bytes(chunks.bytes)}) still on it, ${f.count(chunks.moved)} of ${f.count(start)} moved`),
       bar(start ? f.n(chunks.moved) / start : 1, { kind: "", label: f.percent(f.n(chunks.moved), start) }),
       chunks.groups.length > 0 && table([{ title: "Chunks", num: true }, { title: "Why still here", text: true }, { title: "Example" }],
-        chunks.groups.map((group) => [group.chunks, [h("p", {}, group.reason), h("p", { class: "muted small" }, group.next_attempt)],
+        chunks.groups.map((group) => [f.count(group.chunks), [h("p", {}, group.reason), h("p", { class: "muted small" }, group.next_attempt)],
           h("a", { href: `#/chunk/${group.example_chunk}` }, group.example_chunk)]))));
 }
 
@@ -111,30 +111,30 @@ export default {
     return [
       head([f.serverName(server.server), " ", server.mode === "removed" ? tag("idle", "removed") : stateTag(server), " ",
             server.mode !== "in service" && server.mode !== "removed" && tag("warn", modeText(server))], ...actions(server, refresh)),
-      h("div", { class: "grid two" },
-        card("Server", null, facts([
-          ["State", `${server.state}, ${server.state === "up" ? "heartbeat" : "down since"} ${f.about(f.n(server.last_heartbeat_ms) / 1000)}${server.state === "up" ? " ago" : ""}`],
-          ["Mode", `${modeText(server)}${server.mode_reason ? `: ${server.mode_reason}` : ""}`],
-          ["Address", h("code", {}, server.address)],
-          ["Zone", server.zone_set ? `${server.zone || "–"} (set here; it says ${server.own_zone || "none"})` : server.zone || "–"],
-          ["Rack", server.rack_set ? `${server.rack || "–"} (set here; it says ${server.own_rack || "none"})` : server.rack || "–"],
-          ["Host", h("span", { title: `machine id ${server.host_id}` }, hostName(server))],
-          ["Version", server.version],
-          ["Chunks", `${server.chunks} (${f.bytes(data.chunks.bytes)})`],
-          ["Clients wait", [["a read", server.read_ms], ["a write", server.write_ms], ["a sync", server.sync_ms]]
-            .filter(([, took]) => took > 0).map(([what, took]) => `${f.ms(took)} for ${what}`).join(", ") || "nobody asked lately"],
-          ["Unreachable", server.unreachable],
-          ["Slow", server.slow],
-          ["Went down", `${f.plural(server.downs_last_hour, "time")} within the last hour`],
-          ["Clock", `${f.n(server.clock_skew_ms)} ms off the master's`],
-        ])),
-        flushCard("Disks", f.plural(server.disks.length, "disk"), table(
-          [{ title: "Path", text: true }, { title: "State" }, { title: "Tags", wide: true }, { title: "Chunks", num: true }, { title: "Use" }],
-          server.disks.map((disk) => [[h("code", {}, disk.path), disk.problem && h("p", { class: "small muted" }, disk.problem)],
-            tag(diskKind(disk.state), disk.state), disk.storage_class || "–", disk.chunks,
-            h("span", { class: "use" }, spaceBar([disk]), h("span", { class: "small muted" }, `${f.bytes(disk.used_bytes)} of chunks, ${f.bytes(disk.free_bytes)} free of ${f.bytes(disk.total_bytes)}`))]),
-          "No disks are known: it has not registered since the master started"))),
+      card("Server", null, h("div", { class: "paired" }, facts([
+        ["State", `${server.state}, ${server.state === "up" ? "heartbeat" : "down since"} ${f.about(f.n(server.last_heartbeat_ms) / 1000)}${server.state === "up" ? " ago" : ""}`],
+        ["Mode", `${modeText(server)}${server.mode_reason ? `: ${server.mode_reason}` : ""}`],
+        ["Address", h("code", {}, server.address)],
+        ["Zone", server.zone_set ? `${server.zone || "–"} (set here; it says ${server.own_zone || "none"})` : server.zone || "–"],
+        ["Rack", server.rack_set ? `${server.rack || "–"} (set here; it says ${server.own_rack || "none"})` : server.rack || "–"],
+        ["Host", h("span", { title: `machine id ${server.host_id}` }, hostName(server))],
+        ["Version", server.version],
+        ["Chunks", `${f.count(server.chunks)} (${f.bytes(data.chunks.bytes)})`],
+        ["Clients wait", [["a read", server.read_ms], ["a write", server.write_ms], ["a sync", server.sync_ms]]
+          .filter(([, took]) => took > 0).map(([what, took]) => `${f.ms(took)} for ${what}`).join(", ") || "nobody asked lately"],
+        ["Unreachable", server.unreachable],
+        ["Slow", server.slow],
+        ["Went down", `${f.plural(server.downs_last_hour, "time")} within the last hour`],
+        ["Clock", `${f.n(server.clock_skew_ms)} ms off the master's`],
+      ]))),
       drain(server, data.chunks),
+      flushCard("Disks", f.plural(server.disks.length, "disk"), h("div", { class: "dense" }, table(
+        [{ title: "Path", text: true }, { title: "State" }, { title: "Tags", wide: true }, { title: "Chunks", num: true }, { title: "Use" },
+         { title: "Stored", num: true }, { title: "Free", num: true }, { title: "Size", num: true }],
+        server.disks.map((disk) => [[h("code", {}, disk.path), disk.problem && h("p", { class: "small muted" }, disk.problem)],
+          tag(diskKind(disk.state), disk.state), disk.storage_class || "–", f.count(disk.chunks), spaceBar([disk]),
+          f.bytes(disk.used_bytes), f.bytes(disk.free_bytes), f.bytes(disk.total_bytes)]),
+        "No disks are known: it has not registered since the master started"))),
       charts(render),
     ];
   },

@@ -57,11 +57,11 @@ export default {
       head("Sessions"),
       flushCard("Clients", f.plural(data.sessions.length, "session"), table(
         [{ title: "Session" }, { title: "Client", text: true }, { title: "Renewed", num: true }, { title: "Requests", num: true }, { title: "Read leases", num: true },
-         { title: "Write leases", num: true }, { title: "Deleted, open", num: true, wide: true }, { title: "Writes inodes", text: true }, { title: "Action" }],
+         { title: "Write leases", num: true }, { title: "Deleted, open", num: true, wide: true }, { title: "Writes inodes" }, { title: "Action" }],
         data.sessions.map((one) => {
           const rate = data.rates.get(one.session);
           return [one.session, one.courtesy ? courtesy(one) : client(one), `${f.about(f.n(one.last_renewal_ms) / 1000)} ago`, rate === null ? "–" : f.perSecond(rate),
-            one.read_leases, one.write_leases, one.open_orphans, inodeLinks(one.write_lease_inodes),
+            f.count(one.read_leases), f.count(one.write_leases), f.count(one.open_orphans), inodeLinks(one.write_lease_inodes),
             one.ending ? tag("warn", "ending") : h("button", { type: "button", "data-evict": one.session, onclick: () => evict(one) }, "Evict…")];
         }), "No client is connected")),
       flushCard("File locks", f.plural(data.locks.length, "lock"), table(

@@ -56,8 +56,8 @@ export default {
   view: ({ data, status }) => [
     head("Volumes", h("button", { type: "button", "data-create": true, onclick: create }, "Create…")),
     flushCard(null, null, table(
-      [{ title: "Volume", text: true }, { title: "Space" }, { title: "Inodes" }, { title: "Copies" }, { title: "Servers", text: true },
-       { title: "Rate limits", text: true }, { title: "Actions" }],
+      [{ title: "Volume", text: true }, { title: "Space" }, { title: "Inodes" }, { title: "Copies" }, { title: "Servers" },
+       { title: "Rate limits" }, { title: "Actions" }],
       data.volumes.map((one) => [
         h("a", { href: `#/files?inode=${one.id}` }, one.name),
         usage(one.used_bytes, one.quota_bytes, f.bytes), usage(one.used_inodes, one.quota_inodes, f.count),
