@@ -4,6 +4,7 @@
 
 #include "master/placement/placement.h"
 #include "master/runtime/term.h"
+#include "master/servers/chunk_placer.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
@@ -24,7 +25,7 @@ std::vector<ServerId> MemberChooser::MembersAround(const proto::ChunkRecord& rec
   PlacementRequest request;
   request.exclude = std::move(avoid);
   request.replicas = std::max<uint32_t>(record.replicas(), record.write_quorum());
-  request.write_quorum = 0;
+  request.write_quorum = NextWriteQuorum(record);
   for (uint32_t value : record.members()) {
     if (std::find(keep.begin(), keep.end(), ServerId(value)) == keep.end()) request.exclude.emplace_back(value);
   }
@@ -37,8 +38,8 @@ std::vector<ServerId> MemberChooser::MembersAround(const proto::ChunkRecord& rec
     request.scatter_width = policy->scatter_width();
     if (auto domain = ParseFailureDomain(policy->failure_domain()); domain.ok()) request.domain = *domain;
   }
-  auto placed = Place(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.seeds.NextSeed());
-  if (!placed.ok() || placed->size() < NextWriteQuorum(record)) return {};
+  auto placed = PlaceForWriter(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.servers, deps_.meta, deps_.seeds.NextSeed());
+  if (!placed.ok()) return {};
   return *placed;
 }
 

@@ -12,6 +12,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/runtime/term.h"
+#include "master/servers/chunk_placer.h"
 #include "master/servers/cold_placement.h"
 #include "master/servers/commander.h"
 #include "master/servers/policy_fit.h"
@@ -92,7 +93,15 @@ Status Warmer::ChooseMembers(Job& job) const {
   // A change of policy can wait for room; half-done, it would take the space of both forms.
   const uint32_t needed = job.purpose == Purpose::kPolicy ? warm.replicas() : job.write_quorum;
   if (place(warm, job.unfit) >= needed || place(warm, {}) >= needed) return Status::Ok();
-  const auto all = deps_.servers.ForPlacement(warm.storage_class(), ServersOf(warm));
+  auto all = deps_.servers.ForPlacement(warm.storage_class(), ServersOf(warm));
+  for (PlacementServer& server : all) server.full |= !suits(server);
+  const auto placed =
+      PlaceForWriter({.replicas = warm.replicas(), .write_quorum = needed, .domain = FailureDomainOf(warm)},
+                     all, deps_.servers, meta, job.chunk.value());
+  if (job.purpose == Purpose::kWriter && placed.ok()) {
+    job.members = *placed;
+    return Status::Ok();
+  }
   const auto up = std::ranges::count_if(
       all, [](const PlacementServer& server) { return server.up && server.accepting && server.in_class; });
   const bool full = std::ranges::any_of(

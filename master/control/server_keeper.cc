@@ -157,7 +157,11 @@ ChunkId ServerKeeper::FirstChunk(ServerId server) {
   return list.first;
 }
 
-bool ServerKeeper::Drained(ServerId server) { return !deps_.log.tail_may_be_missing() && !FirstChunk(server); }
+bool ServerKeeper::Drained(ServerId server) {
+  const bool drained = !deps_.log.tail_may_be_missing() && !FirstChunk(server);
+  if (ServerInfo* info = deps_.servers.Find(server)) info->drain_has_chunks = !drained;
+  return drained;
+}
 
 int64_t ServerKeeper::DrainSeenSince(ServerId server) const {
   auto it = drains_.find(server);

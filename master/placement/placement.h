@@ -58,6 +58,7 @@ struct PlacementServer {
   bool disks_failed = false;                      // why it is full, for messages
   bool outside_volume = false;                    // why it is not in the class, for messages
   bool spills = false;  // its disks of the class are nearly full, so a chunk would land on another: chosen last
+  bool last_resort = false;  // not accepting only because of a drain that has not ended
 
   // In MiB, so that sums stay far from overflow; every server keeps a chance.
   uint64_t weight() const { return (free_bytes >> 20) + 1; }

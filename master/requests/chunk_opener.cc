@@ -37,7 +37,7 @@ Status ChunkOpener::AddPlacements(const Effects& effects, InodeId parent, proto:
   for (const InodeChunk& needed : effects.placements_needed) {
     const InodeId owner = needed.inode ? needed.inode : parent;
     CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(deps_.meta, owner));
-    auto placed = deps_.placer.PlaceNew(policy, deps_.seeds.NextSeed(), deps_.time.now());
+    auto placed = deps_.placer.PlaceNew(deps_.meta, policy, deps_.seeds.NextSeed(), deps_.time.now());
     if (!placed.ok()) {
       deps_.refusals.RememberRefusal(owner, placed.status());
       return placed.status();

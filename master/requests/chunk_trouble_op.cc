@@ -18,6 +18,7 @@
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/runtime/term.h"
+#include "master/servers/chunk_placer.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/contains.h"
@@ -68,7 +69,7 @@ std::vector<ServerId> ChunkTroubleRequestOp::ChooseMembers(const proto::ChunkRec
   auto policy = EffectivePolicy(deps_.meta, InodeId(record.inode()));
   PlacementRequest request;
   request.replicas = record.replicas();
-  request.write_quorum = 0;
+  request.write_quorum = write_quorum;
   request.keep = good;
   request.exclude = troubled;
   std::string storage_class;
@@ -80,7 +81,11 @@ std::vector<ServerId> ChunkTroubleRequestOp::ChooseMembers(const proto::ChunkRec
     allowed = ServersOf(*policy);
     request.scatter_width = policy->scatter_width();
   }
-  auto placed = Place(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.seeds.NextSeed());
+  auto placed = PlaceForWriter(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.servers, deps_.meta, deps_.seeds.NextSeed());
+  if (!placed.ok()) {  // the troubled ones may complete a quorum
+    request.write_quorum = 0;
+    placed = Place(request, deps_.servers.ForPlacement(storage_class, allowed), op.chunk());
+  }
   std::vector<ServerId> members = placed.ok() ? *placed : good;
   for (ServerId server : troubled) {
     if (members.size() < record.replicas() && !Contains(members, server)) members.push_back(server);

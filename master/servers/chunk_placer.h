@@ -13,12 +13,22 @@
 
 namespace cairn::master {
 
+class MetaReader;
+
+// As Place, for a write that waits. A draining server that still has chunks takes what the others have no
+// room for, or what would have no quorum without it.
+Result<std::vector<ServerId>> PlaceForWriter(PlacementRequest request,
+                                             std::vector<PlacementServer> candidates,
+                                             const ServerRegistry& servers, const MetaReader& meta,
+                                             uint64_t seed);
+
 class ChunkPlacer {
  public:
   explicit ChunkPlacer(const ServerRegistry& servers) : servers_(servers) {}
 
   // Errors as Place.
-  Result<std::vector<ServerId>> PlaceNew(const proto::Policy& policy, uint64_t seed, int64_t now_ns);
+  Result<std::vector<ServerId>> PlaceNew(const MetaReader& meta, const proto::Policy& policy, uint64_t seed,
+                                         int64_t now_ns);
 
  private:
   const ServerRegistry& servers_;

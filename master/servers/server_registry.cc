@@ -36,9 +36,10 @@ PlacementServer PlacementOf(const ServerInfo& server, const std::string& storage
                          .reachable = server.unreachable.empty(),
                          .closed_as = hung ? "hung" : server.in_maintenance() ? "in maintenance" : "being drained",
                          .disks_failed = std::ranges::all_of(server.disks, [](const proto::DiskInfo& disk) { return disk.failed(); }),
-                         .spills = spills};
+                         .spills = spills,
+                         .last_resort = !hung && server.mode == proto::SERVER_DRAINING && server.drain_has_chunks};
   if (allowed.Has(server.id)) return result;
-  result.in_class = result.accepting = result.full = false;
+  result.in_class = result.accepting = result.full = result.last_resort = false;
   result.outside_volume = true;
   result.closed_as = "outside the volume";
   return result;

@@ -86,6 +86,7 @@ struct ServerInfo {
   std::shared_ptr<ServerChannel> channel;
   // What an administrator decided (recorded).
   proto::ServerMode mode = proto::SERVER_IN_SERVICE;
+  bool drain_has_chunks = false;  // cleared before anybody hears that it is drained
   int64_t mode_since_wall_ns = 0;
   int64_t maintenance_until_wall_ns = 0;  // 0: none
   std::string mode_reason;

@@ -46,6 +46,28 @@ def test_a_forced_drain_waits_for_room_while_writes_go_on(build):
     yard.check()
 
 
+def test_a_server_whose_drain_waits_for_room_takes_the_writes(build):
+    yard = build(2, "replicas=1,trash=7d", hdd=200)
+    yard.cairn("rebalance", "auto", "off")
+    yard.store("data", size=170 * MIB)
+    yard.cairn("server", "drain", "cs3", "--force", "--reason=worn")
+    yard.says("the drain of cs3 waits")
+    yard.store("more-than-the-margin", size=60 * MIB)
+    yard.servers["cs4"] = []
+    yard.plug("cs4-hdd", 200)
+    yard.start("cs4")
+    yard.expect(lambda: yard.chunks_on("cs3") == 0)
+    yard.check()
+
+
+def test_a_draining_server_completes_a_write_quorum(build):
+    yard = build(2, "replicas=2,write_quorum=2", hdd=100)
+    yard.store("before", size=MIB)
+    yard.cairn("server", "drain", "cs3", "--force", "--reason=worn")
+    yard.store("during", size=MIB)
+    yard.check()
+
+
 def test_two_drains_do_not_count_on_the_same_room(build):
     yard, drain = with_trash(build, 170, disks=3)
     yard.cairn(*drain)
