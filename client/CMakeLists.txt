@@ -1,6 +1,6 @@
 # What is the same for every Client, also for test doubles: path resolution, permission checks and interruption of waits.
 cairn_library(cairn_client_base
-  SOURCES feed/change_feed.cc interrupt.cc path.cc permission.cc records/record_format.cc records/record_storage.cc records/time_marks.cc thread_credentials.cc transactions/file_version.cc
+  SOURCES feed/change_feed.cc interrupt.cc lent_read.cc path.cc permission.cc records/record_format.cc records/record_storage.cc records/time_marks.cc thread_credentials.cc transactions/file_version.cc
           transactions/tree_sync.cc
   DEPS cairn_common)
 

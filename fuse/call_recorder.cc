@@ -117,7 +117,7 @@ void CallRecorder::NoteWait(uint64_t unique, std::string_view awaited) {
   found->second.awaited = awaited;
 }
 
-void CallRecorder::NoteReply(uint64_t unique, int error, std::string_view body) {
+void CallRecorder::NoteReply(uint64_t unique, int error, std::string_view body, size_t body_bytes) {
   if (!active()) return;
   const MutexLock lock(mu_);
   auto found = open_.extract(unique);
@@ -129,7 +129,7 @@ void CallRecorder::NoteReply(uint64_t unique, int error, std::string_view body) 
   call.error = error;
   if (!call.name.empty()) call.named_node = LeadingStruct<fuse_entry_out>(body).nodeid;
   if (operation == "lookup" && error == 0 && call.named_node == 0) call.error = ENOENT;
-  if (operation == "read") call.bytes = body.size();
+  if (operation == "read") call.bytes = body_bytes;
   if (operation == "write" || operation == "copy_file_range")
     call.bytes = LeadingStruct<fuse_write_out>(body).size;
 }

@@ -50,7 +50,8 @@ class CallRecorder {
   // The messages are those of the FUSE device. `awaited` is a literal.
   void NoteRequest(std::string_view request);
   void NoteWait(uint64_t unique, std::string_view awaited);
-  void NoteReply(uint64_t unique, int error, std::string_view body);
+  // `body` is the first part of `body_bytes`.
+  void NoteReply(uint64_t unique, int error, std::string_view body, size_t body_bytes);
   // The calls that have ended, and once a second each that has not.
   Batch Take();
 

@@ -9,7 +9,9 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <vector>
 
+#include "client/lent_read.h"
 #include "fuse/checked_client.h"
 #include "fuse/file_system.h"
 #include "fuse/kernel_protocol.h"
@@ -147,12 +149,15 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
     fs.shared_mappings().Filled(fs.ToInode(ino));
   }
   const std::span<std::byte> buffer = ReadBuffer(size);
+  client::LentRead lent(buffer);
   const auto at = static_cast<uint64_t>(offset);
   const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, ToStatusFlags(file->flags)); };
   ReplyWatch::Pending pending;
   const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, buffer, std::cref(read), &pending) : read();
   if (!got.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), got.status());
-  fuse_reply_buf(req, reinterpret_cast<const char*>(buffer.data()), *got);
+  std::vector<iovec> parts = lent.Parts(*got);
+  if (parts.empty()) parts.push_back({buffer.data(), 0});  // libfuse passes the array to memcpy
+  fuse_reply_iov(req, parts.data(), static_cast<int>(parts.size()));
 }
 
 // What a write is answered by, and has to be known for that.

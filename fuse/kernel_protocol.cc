@@ -160,7 +160,7 @@ ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
     if (header.len < kLargeBytes) static_cast<FileSystem*>(user_data)->device_turns().BackSoon();
   }
   const std::string_view body = count < 2 ? "" : std::string_view(static_cast<const char*>(parts[1].iov_base), parts[1].iov_len);
-  static_cast<FileSystem*>(user_data)->calls().NoteReply(header.unique, -header.error, body);
+  static_cast<FileSystem*>(user_data)->calls().NoteReply(header.unique, -header.error, body, header.len - sizeof header);
   const ssize_t written = replaying || gate.Swallows(header.unique, header.error) ? header.len : writev(fd, parts, count);
   gate.NoteReply(header.unique);
   return written;

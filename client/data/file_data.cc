@@ -1,7 +1,7 @@
 // Assembles FileData from client/layout, write, read and copy. client/io/monitor.h describes the locks.
 //
 // Copies per byte written: 1 in this library (caller to buffer; the buffer is what the sockets gather from,
-// for all N members). Copies per byte read: 1 (receive buffer to caller), also when it was read ahead.
+// for all N members). Copies per byte read: 1 (receive buffer to caller), or none with a LentRead.
 // Checksums: computed once per byte written, verified once per byte read. Requests per operation, N = 3, file
 // below one chunk: create + write + close: 3 (one mutation to each member, with begin). Reading a file of up
 // to 1 MiB: 1. Random 4 KiB read: 1. fsync: N per fsync whatever the number of chunks. Seal: N per file.

@@ -7,6 +7,7 @@
 
 #include "client/interrupt.h"
 #include "client/layout/read_source.h"
+#include "client/lent_read.h"
 #include "client/read/read_ahead.h"
 #include "common/checksum.h"
 
@@ -78,6 +79,7 @@ Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
   const int64_t began_ns = monitor_.Now();
   ReadDeadline deadline(options_.read_timeout_ms, began_ns);
   for (;;) {
+    LentRead::Restart(buffer);
     // First, because the stamp to ask for may change during the wait.
     CAIRN_ASSIGN_OR_RETURN(Fetcher::Turn turn, AwaitTurn(offset, buffer.size(), deadline));
     CAIRN_RETURN_IF_ERROR(lease_.CheckReadable());
@@ -202,7 +204,10 @@ Status FileReader::Collect(const ReadPart& part, ReadDeadline& deadline) {
   const uint64_t in_chunk = part.offset % shape_.chunk_bytes();
   const uint64_t data_end = fetch.data_offset + fetch.data.size();
   const uint64_t have = in_chunk < data_end ? std::min<uint64_t>(part.out.size(), data_end - in_chunk) : 0;
-  if (have != 0) std::memcpy(part.out.data(), fetch.data.data() + (in_chunk - fetch.data_offset), have);
+  if (have != 0) {
+    LentRead::Deliver({fetch.data.bytes.subspan(in_chunk - fetch.data_offset, have), fetch.data.owner},
+                      part.out.data());
+  }
   if (have < part.out.size()) std::memset(part.out.data() + have, 0, part.out.size() - have);
   return Status::Ok();
 }

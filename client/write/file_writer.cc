@@ -87,8 +87,8 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
     shape_.GrowTo(offset + n);
     Touch(now);
     changes_.OnChanged(offset, offset + n);
-    window_.Pump(chunk);
-    if (chunks_.buffered().size() > kMaxBufferedChunks) window_.LogAndPumpAll();
+    window_.PrepareAndPump(chunk);
+    if (chunks_.buffered().size() > kMaxBufferedChunks) window_.PrepareAndPumpAll();
     ticker_.ArmIfActive();
     data = data.subspan(n);
     offset += n;
@@ -111,7 +111,7 @@ Status FileWriter::WriteWhole(uint64_t offset, std::span<const std::byte> data, 
     Touch(now);
     changes_.OnChanged(offset, end);
     const bool may_grow = buffer_.RunTakes(end, 1) || (call && buffer_.AppendTakes(end, 1));
-    if (!may_grow) window_.LogAndPumpAll();
+    if (!may_grow) window_.PrepareAndPumpAll();
     ticker_.ArmIfActive();
     data = data.subspan(n);
     offset = end;
@@ -129,7 +129,7 @@ Status FileWriter::BufferAppend(uint64_t offset, std::span<const std::byte> data
   }
   CAIRN_RETURN_IF_ERROR(places_.KnowTail());
   // Before the wait for room, which these bytes may occupy, and again for what other threads wrote during it.
-  if (!buffer_.RunTakes(offset, data.size())) window_.LogAndPumpAll();
+  if (!buffer_.RunTakes(offset, data.size())) window_.PrepareAndPumpAll();
   CAIRN_RETURN_IF_ERROR(AdmitWrite(data.size()));
   // Another thread may have attached a new lease since the caller asked for the size.
   if (offset != shape_.size() && last_write_attachment_ != lease_.attachment()) {
@@ -304,7 +304,7 @@ Status FileWriter::WaitForRoom(uint64_t bytes) {
     CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
     CAIRN_RETURN_IF_ERROR(failures_.CheckAll());
     if (HasRoom(bytes, waited)) return Status::Ok();
-    if (!chunks_.any_blocked()) window_.LogAndPumpAll();
+    if (!chunks_.any_blocked() && window_.PrepareAndPumpAll()) continue;  // room may have come meanwhile
     if (monitor_.Wait(monitor_.Now() + kNanosPerSecond)) {
       return Status(StatusCode::kInterrupted, "interrupted while waiting to buffer a write");
     }

@@ -67,6 +67,14 @@ void MutationLog::SetSeq(uint64_t seq) {
   in_flight_bytes_ += mutation.data.size();
 }
 
+LoggedMutation* MutationLog::FindPreparing(uint64_t number) {
+  // The last with that number, because PushFront repeats one.
+  auto it = std::ranges::upper_bound(entries_, number, {}, &LoggedMutation::number);
+  if (it == entries_.begin()) return nullptr;
+  --it;
+  return it->number == number && it->preparing ? &*it : nullptr;
+}
+
 bool MutationLog::Keeps(uint64_t seq) const {
   return submitted_ != 0 && seq >= entries_.front().seq && seq - entries_.front().seq < submitted_;
 }

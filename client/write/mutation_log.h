@@ -28,10 +28,11 @@ struct LoggedMutation {
   uint64_t length = 0;
   net::SharedBytes data;            // kWrite, unless it is staged
   std::shared_ptr<StagedPiece> staged;  // the bytes are with the members, or with those of its source
-  std::vector<uint32_t> checksums;  // of data; computed once, when the chunk's id is known
+  std::vector<uint32_t> checksums;  // of data; for the chunk's id only once it is submitted or staged
   uint64_t number = 0;
   uint64_t seq = 0;  // 0: not submitted
   bool appended = false;  // subject to AppendOrder
+  bool preparing = false;  // a thread is checksumming and compressing it without the lock
 };
 
 class MutationLog {
@@ -44,6 +45,10 @@ class MutationLog {
   // The oldest one that has no seq yet, or nullptr; SetSeq gives it one.
   LoggedMutation* NextToSubmit();
   void SetSeq(uint64_t seq);
+  // Precondition: `age` < not_submitted(); 0 is the newest.
+  LoggedMutation& Unsubmitted(size_t age) { return entries_[entries_.size() - 1 - age]; }
+  // Null if it was dropped meanwhile.
+  LoggedMutation* FindPreparing(uint64_t number);
 
   // Precondition: submitted and not released.
   const LoggedMutation& Submitted(uint64_t seq) const;

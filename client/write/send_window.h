@@ -4,6 +4,9 @@
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 
+#include <cstdint>
+#include <vector>
+
 #include "client/io/data_options.h"
 #include "client/io/monitor.h"
 #include "client/layout/file_shape.h"
@@ -33,8 +36,22 @@ class SendWindow {
   void PumpBlocked() CAIRN_REQUIRES(FileRole::kLock);
   // Starts sending all dirty data.
   void LogAndPumpAll() CAIRN_REQUIRES(FileRole::kLock);
+  // As Pump and LogAndPumpAll, for the thread that wrote the data. It checksums and compresses new mutations
+  // with the lock released, so `chunk` may be gone afterwards. Otherwise that work would fall to the thread
+  // that finds room in the window, which is the one event loop of all files.
+  void PrepareAndPump(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
+  // True: the lock was released.
+  bool PrepareAndPumpAll() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
+  struct Claim {
+    uint64_t index = 0;  // of the chunk
+    LoggedMutation copy;
+  };
+
+  static void ClaimNew(ChunkState& chunk, std::vector<Claim>* claims) CAIRN_REQUIRES(FileRole::kLock);
+  void PrepareClaimed(std::vector<Claim>& claims) CAIRN_REQUIRES(FileRole::kLock);
+  void Prepare(ChunkId chunk, LoggedMutation& mutation);
   void OpenWriter(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   void Submit(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   void AnnounceAhead(ChunkState& chunk, const LoggedMutation& mutation) CAIRN_REQUIRES(FileRole::kLock);
