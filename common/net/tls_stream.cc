@@ -15,6 +15,9 @@ constexpr size_t kTlsRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
 // Per system call: few calls, and the buffer still fits the CPU's second cache.
 constexpr size_t kTlsBatchBytes = 256u << 10;
 constexpr size_t kTlsFirstBufferBytes = 8u << 10;
+// Larger buffers are freed when they are empty. A client has a connection per server and lane, which would
+// otherwise keep 800 KiB each, and the allocator hands the next connection memory that is still in the cache.
+constexpr size_t kTlsKeptBufferBytes = 128u << 10;
 
 ssize_t TlsBroken() {
   errno = EPROTO;
@@ -24,7 +27,7 @@ ssize_t TlsBroken() {
 }  // namespace
 
 TlsStream::TlsStream(std::unique_ptr<Stream> transport, Ssl ssl)
-    : transport_(std::move(transport)), ssl_(std::move(ssl)), receive_buffer_(kTlsFirstBufferBytes) {
+    : transport_(std::move(transport)), ssl_(std::move(ssl)), receive_buffer_bytes_(kTlsFirstBufferBytes) {
   BIO* const bio = BIO_new(BufferMethod());
   CAIRN_CHECK(bio != nullptr, "out of memory");
   BIO_set_data(bio, this);
@@ -83,7 +86,10 @@ TlsStream::Negotiation TlsStream::Negotiate() {
 ssize_t TlsStream::Read(std::span<const iovec> parts) {
   if (std::all_of(parts.begin(), parts.end(), [](const iovec& part) { return part.iov_len == 0; })) return 0;
   for (size_t fruitless_bytes = 0;; fruitless_bytes += received_.size()) {
-    if (const size_t bytes = Decrypt(parts); bytes > 0) return static_cast<ssize_t>(bytes);
+    if (const size_t bytes = Decrypt(parts); bytes > 0) {
+      ReleaseReceiveBuffer();
+      return static_cast<ssize_t>(bytes);
+    }
     if (read_end_ != ReadEnd::kNo) return read_end_ == ReadEnd::kClosed ? 0 : TlsBroken();
     if (fruitless_bytes > 2 * kTlsRecordBytes) {
       errno = EINTR;  // a flood of records without data must not keep an event loop here
@@ -94,11 +100,21 @@ ssize_t TlsStream::Read(std::span<const iovec> parts) {
 }
 
 ssize_t TlsStream::Receive() {
-  if (buffer_was_full_) receive_buffer_.resize(std::min(receive_buffer_.size() * 4, kTlsBatchBytes));
-  const ssize_t bytes = transport_->ReadBytes(receive_buffer_);
-  received_ = std::span(receive_buffer_).first(bytes > 0 ? static_cast<size_t>(bytes) : 0);
-  buffer_was_full_ = received_.size() == receive_buffer_.size();
+  if (buffer_was_full_) receive_buffer_bytes_ = std::min(receive_buffer_bytes_ * 4, kTlsBatchBytes);
+  if (buffer_was_full_ || receive_buffer_ == nullptr)
+    receive_buffer_ = std::make_unique_for_overwrite<std::byte[]>(receive_buffer_bytes_);
+  const ssize_t bytes = transport_->ReadBytes({receive_buffer_.get(), receive_buffer_bytes_});
+  received_ = {receive_buffer_.get(), bytes > 0 ? static_cast<size_t>(bytes) : 0};
+  buffer_was_full_ = received_.size() == receive_buffer_bytes_;
+  ReleaseReceiveBuffer();
   return bytes;
+}
+
+void TlsStream::ReleaseReceiveBuffer() {
+  if (!received_.empty() || receive_buffer_bytes_ <= kTlsKeptBufferBytes) return;
+  const int error = errno;
+  receive_buffer_.reset();
+  errno = error;
 }
 
 size_t TlsStream::Decrypt(std::span<const iovec> parts) {
@@ -134,7 +150,10 @@ ssize_t TlsStream::Write(std::span<const iovec> parts, More) {
   size_t offered = 0;
   for (const iovec& part : parts) offered += part.iov_len;
   if (offered == 0) return 0;
-  if (!write_broken_ && unreported_bytes_ == 0) write_broken_ = !Encrypt(parts);
+  if (!write_broken_ && unreported_bytes_ == 0) {
+    if (offered > kTlsRecordBytes) ReserveOutput(std::min(offered, kTlsBatchBytes + kTlsRecordBytes));
+    write_broken_ = !Encrypt(parts);
+  }
   if (write_broken_) return TlsBroken();
   while (unsent_.size() >= unreported_bytes_) {
     if (!SendSome()) return -1;
@@ -142,6 +161,13 @@ ssize_t TlsStream::Write(std::span<const iovec> parts, More) {
   const size_t taken = std::min(offered, unreported_bytes_ - unsent_.size());
   unreported_bytes_ -= taken;
   return static_cast<ssize_t>(taken);
+}
+
+// Growing record by record would copy them again.
+void TlsStream::ReserveOutput(size_t plain_bytes) {
+  constexpr size_t kRoomForHeadersAndTags = 1024;
+  const MutexLock lock(mu_);
+  output_.reserve(plain_bytes + kRoomForHeadersAndTags);
 }
 
 // Small parts share a record; whole records are encrypted from where they lie.
@@ -194,6 +220,7 @@ bool TlsStream::SendSome() {
   if (sent < 0) return false;
   unsent_ = unsent_.subspan(static_cast<size_t>(sent));
   if (unsent_.empty()) {  // hand the memory back, so that only one of the two buffers grows
+    if (send_buffer_.capacity() > kTlsKeptBufferBytes) send_buffer_ = std::vector<std::byte>();
     const MutexLock lock(mu_);
     send_buffer_.clear();
     if (output_.empty()) output_.swap(send_buffer_);

@@ -50,8 +50,10 @@ class TlsStream final : public Stream {
 
   Negotiation Negotiate();
   ssize_t Receive();  // as Read; precondition: received_ is empty
+  void ReleaseReceiveBuffer();
   size_t Decrypt(std::span<const iovec> parts);
   size_t DecryptRecord(std::span<std::byte> room);
+  void ReserveOutput(size_t plain_bytes);
   bool Encrypt(std::span<const iovec> parts);
   bool EncryptRecord(std::span<const std::byte> bytes);
   void CollectOutput();  // precondition: unsent_ is empty
@@ -67,7 +69,8 @@ class TlsStream final : public Stream {
   bool reading_ = false;  // the reader is the thread inside OpenSSL
 
   // Of the reader.
-  std::vector<std::byte> receive_buffer_;
+  std::unique_ptr<std::byte[]> receive_buffer_;  // may be null while received_ is empty
+  size_t receive_buffer_bytes_;
   std::span<const std::byte> received_;  // not given to OpenSSL yet
   bool buffer_was_full_ = false;
   bool starved_ = false;  // OpenSSL asked for more than that
