@@ -2,7 +2,7 @@
 cairn_library(cairn_s3_wire
   SOURCES wire/aws_chunks.cc wire/digests.cc wire/errors.cc wire/payload.cc wire/request.cc wire/signature.cc wire/text.cc wire/xml.cc
           wire/form.cc http/exchange.cc rules/bucket_policy.cc rules/cors.cc rules/form_policy.cc rules/lifecycle.cc
-          rules/readers.cc load/memory_budget.cc
+          rules/readers.cc wire/hash_thread.cc load/memory_budget.cc
   DEPS cairn_common cairn_proto fmt::fmt Boost::headers OpenSSL::Crypto PkgConfig::isal pugixml::pugixml nlohmann_json::nlohmann_json)
 cairn_library(cairn_s3_server SOURCES http/certificate_files.cc http/server.cc DEPS cairn_s3_wire cairn_http)
 

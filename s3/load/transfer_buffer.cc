@@ -6,6 +6,7 @@ namespace cairn::s3 {
 namespace {
 
 constexpr size_t kLargeBuffersPerTenant = 128;
+constexpr size_t kBorrowersPerTenant = 8;
 constexpr std::chrono::milliseconds kSlowPiece{500};
 constexpr size_t kProbationBytes = 1 << 20;  // more than socket buffers take in one burst
 
@@ -21,6 +22,8 @@ std::span<char> TransferBuffer::Next(uint64_t wanted_bytes) {
   if (size != bytes_.size()) bytes_ = std::vector<char>(size);
   return bytes_;
 }
+
+bool TransferBuffer::MayBorrow() const { return large_ && share_.large_buffers <= kBorrowersPerTenant; }
 
 void TransferBuffer::NotePace(std::chrono::nanoseconds took) {
   probation_bytes_ =

@@ -33,6 +33,9 @@ class TransferBuffer {
     return outcome;
   }
   bool slow() const { return probation_bytes_ > 0; }
+  // Whether the piece may stay in the client's receive buffers. A reader that stalls keeps up to 2 MiB of
+  // them.
+  bool MayBorrow() const;
 
  private:
   void NotePace(std::chrono::nanoseconds took);

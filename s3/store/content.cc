@@ -1,5 +1,9 @@
 #include "s3/store/content.h"
 
+#include <optional>
+#include <vector>
+
+#include "client/lent_read.h"
 #include "client/objects/objects.h"
 #include "client/read/slow_reader.h"
 #include "common/content_history.h"
@@ -14,6 +18,12 @@ constexpr uint64_t kMinClonedBytes = 1 << 20;
 
 Status ChangedWhileRead() {
   return {StatusCode::kStaleHandle, "the file was changed while it was read; try again"};
+}
+
+Status TakeEach(const std::vector<iovec>& parts, const std::function<Status(std::string_view)>& take) {
+  for (const iovec& part : parts)
+    CAIRN_RETURN_IF_ERROR(take({static_cast<const char*>(part.iov_base), part.iov_len}));
+  return Status::Ok();
 }
 
 }  // namespace
@@ -52,12 +62,15 @@ Status ObjectReader::Stream(ByteRange range, TransferBuffer& buffer,
   for (uint64_t done = 0; done < range.length;) {
     const std::span<char> piece = buffer.Next(range.length - done);
     const client::SlowReaderScope pace(buffer.slow());
+    std::optional<client::LentRead> lent;
+    if (buffer.MayBorrow()) lent.emplace(std::as_writable_bytes(piece));
     CAIRN_ASSIGN_OR_RETURN(const size_t length, volume_.client().Read(handle_, range.offset + done,
                                                                       std::as_writable_bytes(piece)));
     if (length != piece.size()) return ChangedWhileRead();
     done += length;
     if (done == range.length) CAIRN_RETURN_IF_ERROR(CheckUnchanged(range));
-    CAIRN_RETURN_IF_ERROR(buffer.Timed([&] { return take({piece.data(), length}); }));
+    CAIRN_RETURN_IF_ERROR(buffer.Timed(
+        [&] { return lent ? TakeEach(lent->Parts(length), take) : take({piece.data(), length}); }));
   }
   return Status::Ok();
 }

@@ -83,16 +83,16 @@ Result<ChecksumKind> ParseChecksumName(std::string_view name) {
                                      " is not supported: use CRC32, CRC32C, CRC64NVME, MD5, SHA1 or SHA256");
 }
 
-Digest::Digest(ChecksumKind kind) : kind_(kind), hash_(nullptr, EVP_MD_CTX_free) {
+Digest::Digest(ChecksumKind kind) : kind_(kind) {
   if (kind == proto::CHECKSUM_NONE || IsCrc(kind)) return;
-  hash_.reset(EVP_MD_CTX_new());
+  hash_.reset(EVP_MD_CTX_new(), EVP_MD_CTX_free);
   const bool begun = hash_ != nullptr && EVP_DigestInit_ex(hash_.get(), HashOf(kind), nullptr) == 1;
   CAIRN_CHECK(begun, "OpenSSL lacks MD5, SHA-1 or SHA-256");
 }
 
 void Digest::Add(std::string_view bytes) {
   if (hash_ != nullptr) {
-    EVP_DigestUpdate(hash_.get(), bytes.data(), bytes.size());
+    AddToHash(bytes);
   } else if (kind_ == proto::CHECKSUM_CRC32) {
     crc_ = crc32_gzip_refl(static_cast<uint32_t>(crc_), reinterpret_cast<const unsigned char*>(bytes.data()),
                            bytes.size());
@@ -105,7 +105,22 @@ void Digest::Add(std::string_view bytes) {
   }
 }
 
+void Digest::AddToHash(std::string_view bytes) {
+  constexpr uint64_t kLongBodyBytes = 1 << 20;
+  const auto update = [hash = hash_](std::string_view piece) {
+    EVP_DigestUpdate(hash.get(), piece.data(), piece.size());
+  };
+  if (own_bytes_ >= kLongBodyBytes && !bytes.empty()) {
+    own_bytes_ = 0;
+    thread_ = HashThread::TryStart(update);
+  }
+  if (thread_ != nullptr) return thread_->Add(bytes);
+  update(bytes);
+  own_bytes_ += bytes.size();
+}
+
 std::string Digest::Finish() {
+  thread_.reset();
   if (hash_ == nullptr) return CrcBytes(crc_, AlgorithmOf(kind_).bits);
   std::string digest(EVP_MD_CTX_get_size(hash_.get()), '\0');
   EVP_DigestFinal_ex(hash_.get(), reinterpret_cast<unsigned char*>(digest.data()), nullptr);

@@ -12,6 +12,7 @@
 
 #include "common/status.h"
 #include "proto/cairn/objects.pb.h"
+#include "s3/wire/hash_thread.h"
 
 namespace cairn::s3 {
 
@@ -31,9 +32,13 @@ class Digest {
   std::string Finish();
 
  private:
+  void AddToHash(std::string_view bytes);
+
   ChecksumKind kind_;
   uint64_t crc_ = 0;
-  std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> hash_;
+  std::shared_ptr<EVP_MD_CTX> hash_;  // only thread_ uses it while there is one
+  uint64_t own_bytes_ = 0;            // hashed here since the last attempt to start that
+  std::unique_ptr<HashThread> thread_;
 };
 
 std::string DigestOf(ChecksumKind kind, std::string_view bytes);

@@ -36,6 +36,19 @@ Result<std::string> Decode(std::string_view request, size_t piece_bytes) {
   return ContentOf(exchange, {});
 }
 
+TEST(S3Wire, LongBodiesHashAlikeWithAndWithoutAThread) {
+  std::string body;
+  while (body.size() < 3'000'000) body += std::to_string(body.size());
+  std::vector<Digest> digests;
+  while (digests.size() < 18) digests.emplace_back(proto::CHECKSUM_MD5);  // more than there are threads
+  for (size_t at = 0, length = 1; at < body.size(); at += length, length += length / 4 + 1) {
+    if (at > 2'000'000) digests.erase(digests.begin());  // abandoned; another takes its thread
+    for (Digest& digest : digests) digest.Add(std::string_view(body).substr(at, length));
+  }
+  const std::string expected = Hex(DigestOf(proto::CHECKSUM_MD5, body));
+  for (Digest& digest : digests) EXPECT_EQ(Hex(digest.Finish()), expected);
+}
+
 TEST(S3Wire, CrcsHaveTheirCataloguedCheckValues) {
   EXPECT_EQ(Hex(DigestOf(proto::CHECKSUM_CRC32, "123456789")), "cbf43926");
   EXPECT_EQ(Hex(DigestOf(proto::CHECKSUM_CRC32C, "123456789")), "e3069283");
