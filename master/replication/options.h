@@ -88,7 +88,7 @@ struct ReplicationOptions {
   std::function<void(int64_t nanos)> sleep;
   // Optional. Runs `work` in another thread, and returns a function that waits for its end.
   std::function<std::function<void()>(std::function<void()> work)> run_aside;
-  // Optional, and only with run_aside, which must then run two works at once. Both outlive the Replicator.
+  // Optional, and only with run_aside. Both outlive the Replicator.
   Witness* witness = nullptr;
   TailLinks* tail_links = nullptr;
 

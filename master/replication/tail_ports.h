@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -33,13 +34,16 @@ class TailDisk {
 // The leader's connections to the witnesses, its own among them.
 class TailLinks {
  public:
+  using Replies = std::vector<Result<proto::TailReply>>;
+
   virtual ~TailLinks() = default;
   // Does not block. Ok if it is connected; otherwise that is tried in the background.
   virtual Status Reach(const std::string& name, const std::string& address) = 0;
-  // Sends to all at once, and returns the replies to this request in the order of `names`.
-  virtual std::vector<Result<proto::TailReply>> Call(const std::vector<std::string>& names,
-                                                     const proto::TailRequest& request,
-                                                     int64_t timeout_ns) = 0;
+  // Sends to all at once, and does not block. Any thread then gives `done` the replies to this request, in
+  // the order of `names`; from then on the next call may begin. Returns a function that waits for the end of
+  // `done`.
+  virtual std::function<void()> Call(std::vector<std::string> names, const proto::TailRequest& request,
+                                     int64_t timeout_ns, std::function<void(const Replies&)> done) = 0;
 };
 
 }  // namespace cairn::master

@@ -21,34 +21,34 @@ void TailSender::Begin(const proto::LogHead& head, size_t unlogged_bytes, std::s
   piece.set_epoch(head.epoch());
   piece.set_offset(LogOffset(head.end()) + unlogged_bytes);
   piece.set_data(std::move(data));
-  await_ = client_.options().run_aside([this, flight = flight_, decided, timeout_ns = list_.timeout_ns()] {
-    const int64_t start_ns = clock_.NowNanos();
-    flight->outcome = Send(*flight, timeout_ns);
-    flight->took_ns = clock_.NowNanos() - start_ns;
-    flight->decided = true;
-    decided();
-  });
+  std::vector<std::string> names;
+  for (const proto::LogWitness& witness : head.witnesses()) names.push_back(witness.name());
+  await_ = client_.options().tail_links->Call(
+      std::move(names), flight_->request, list_.timeout_ns(),
+      [this, flight = flight_, decided, start_ns = clock_.NowNanos()](const TailLinks::Replies& replies) {
+        flight->outcome = Judge(flight->witnesses, replies);
+        flight->took_ns = clock_.NowNanos() - start_ns;
+        flight->decided = true;  // `this` may be gone from here on
+        decided();
+      });
 }
 
-Status TailSender::Send(const Flight& flight, int64_t timeout_ns) const {
-  std::vector<std::string> names;
-  for (const proto::LogWitness& witness : flight.witnesses) names.push_back(witness.name());
-  const auto replies = client_.options().tail_links->Call(names, flight.request, timeout_ns);
-  size_t spare = client_.Holds(LogRule::kAllWitnessesConfirm) ? 0 : (names.size() - 1) / 2;
-  for (size_t i = 0; i < names.size(); ++i) {
-    if ((replies[i].ok() && replies[i]->tail() == flight.witnesses[static_cast<int>(i)].tail()) ||
-        spare-- > 0)
-      continue;
+Status TailSender::Judge(const Witnesses& witnesses, const TailLinks::Replies& replies) const {
+  size_t spare = client_.Holds(LogRule::kAllWitnessesConfirm) ? 0 : (replies.size() - 1) / 2;
+  for (size_t i = 0; i < replies.size(); ++i) {
+    const proto::LogWitness& witness = witnesses[static_cast<int>(i)];
+    if ((replies[i].ok() && replies[i]->tail() == witness.tail()) || spare-- > 0) continue;
     const std::string why = replies[i].ok() ? replies[i]->refusal() : replies[i].status().message();
     return {StatusCode::kUnavailable,
-            fmt::format("master {}: {}", names[i], why.empty() ? "its tail is new" : why)};
+            fmt::format("master {}: {}", witness.name(), why.empty() ? "its tail is new" : why)};
   }
   return Status::Ok();
 }
 
 std::optional<std::string> TailSender::Finish() {
   if (!begun()) return std::nullopt;
-  std::exchange(await_, nullptr)();
+  // The thread that woke this one may not have run since, so waiting for it would cost another sleep.
+  if (const auto await = std::exchange(await_, nullptr); !decided()) await();
   const std::shared_ptr<Flight> flight = std::exchange(flight_, nullptr);
   list_.NotePiece(flight->took_ns, flight->outcome);
   ReplicationCounters& counters = client_.counters();

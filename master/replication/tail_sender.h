@@ -11,6 +11,7 @@
 #include <string>
 
 #include "master/replication/log_client.h"
+#include "master/replication/tail_ports.h"
 #include "master/replication/witness_list.h"
 
 namespace cairn::master {
@@ -32,7 +33,7 @@ class TailSender {
   const WitnessList& list() const { return list_; }
 
  private:
-  // Another thread owns it until it has ended.
+  // Another thread owns it until it is decided.
   struct Flight {
     proto::TailRequest request;
     Witnesses witnesses;
@@ -41,7 +42,7 @@ class TailSender {
     std::atomic<bool> decided{false};
   };
 
-  Status Send(const Flight& flight, int64_t timeout_ns) const;
+  Status Judge(const Witnesses& witnesses, const TailLinks::Replies& replies) const;
 
   LogClient& client_;
   const Clock& clock_;

@@ -35,6 +35,7 @@
 #include "master/state/queries.h"
 #include "master/tails/tail_connections.h"
 #include "master/tails/tail_file.h"
+#include "master/tails/tail_service.h"
 
 namespace cairn::master {
 namespace {
@@ -125,7 +126,7 @@ class ElectedLeadership final : public Leadership {
   Witness witness_{&tail_file_};
   TailService tail_service_{&witness_};
   std::optional<TailConnections> tail_links_;
-  WorkerPool appender_{"append", /*threads=*/2, /*max_queued=*/2};
+  WorkerPool etcd_writer_{"etcd-write", /*threads=*/1, /*max_queued=*/1};
   GroupView group_;
   HostWatch host_{context_};
   const std::string host_id_ = HostIdentity();
@@ -175,7 +176,7 @@ Status ElectedLeadership::Open() {
   options_.run_aside = [this](std::function<void()> work) {
     const auto task = std::make_shared<std::packaged_task<void()>>(std::move(work));
     const std::shared_future<void> ended = task->get_future();
-    if (!appender_.TrySubmit([task] { (*task)(); })) (*task)();
+    if (!etcd_writer_.TrySubmit([task] { (*task)(); })) (*task)();
     return [ended] { ended.wait(); };
   };
   CAIRN_ASSIGN_OR_RETURN(options_.new_peer_secret, RandomHex(kPeerSecretBytes));
@@ -188,8 +189,8 @@ void ElectedLeadership::Announce(const std::string& address, const std::string& 
   options_.address = address;
   options_.console_url = console_url;
   options_.witness = &witness_;
-  options_.tail_links = &tail_links_.emplace(TailConnections::Options{
-      options_.name, &tail_service_, context_.authority, [this] { return Enforced(); }});
+  options_.tail_links = &tail_links_.emplace(
+      TailConnections::Options{options_.name, &witness_, context_.authority, [this] { return Enforced(); }});
   {
     MutexLock lock(mu_);
     name_ = options_.name;

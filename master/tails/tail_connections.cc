@@ -1,12 +1,9 @@
 #include "master/tails/tail_connections.h"
 
-#include <sys/socket.h>
-
 #include <algorithm>
-#include <array>
+#include <chrono>
 #include <span>
-
-#include "common/net/socket.h"
+#include <thread>
 
 namespace cairn::master {
 namespace {
@@ -15,6 +12,10 @@ constexpr int64_t kTailStallMs = 200;  // in the middle of a message
 constexpr int64_t kTailAbandonedNanos = 5 * kNanosPerSecond;
 
 int64_t TailNow() { return SystemClock::Get()->NowNanos(); }
+
+Status ConfirmsTooLate() {
+  return {StatusCode::kTimeout, "it confirms too late; check its disk and the network"};
+}
 
 }  // namespace
 
@@ -29,7 +30,7 @@ Status TailConnections::Link::Send(const std::string& request) {
 Result<proto::TailReply> TailConnections::Link::Receive(int64_t deadline_ns) {
   if (!socket->AwaitInput(std::max<int64_t>(0, deadline_ns - TailNow()) / kNanosPerMilli)) {
     if (unanswered_since_ns < TailNow() - kTailAbandonedNanos) socket->Cancel();
-    return Status(StatusCode::kTimeout, "it confirms too late; check its disk and the network");
+    return ConfirmsTooLate();
   }
   proto::TailReply reply;
   if (const auto bytes = socket->Read();
@@ -43,26 +44,18 @@ Result<proto::TailReply> TailConnections::Link::Receive(int64_t deadline_ns) {
   return Status(lost);
 }
 
-Result<std::shared_ptr<TailConnections::Link>> TailConnections::Dial(const std::string& name,
-                                                                     const std::string& address) const {
+Result<std::shared_ptr<TailConnections::Link>> TailConnections::Dial(const std::string& address) const {
   auto link = std::make_shared<Link>();
-  if (name != options_.own_name) {
-    CAIRN_ASSIGN_OR_RETURN(link->socket, net::MessageSocket::Connect(address, {.connect_timeout_ms = 1'000,
-                                                                               .silence_ms = kTailStallMs,
-                                                                               .security = options_.security,
-                                                                               .alpn = net::kAlpnTail}));
-    return link;
-  }
-  std::array<int, 2> ends{};
-  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return ErrnoStatus(errno, "socketpair");
-  link->socket = std::make_unique<net::MessageSocket>(net::MakeTcpStream(net::Socket(ends[0])), 0);
-  options_.own_service->Serve(net::MakeTcpStream(net::Socket(ends[1])), [] { return true; });
+  CAIRN_ASSIGN_OR_RETURN(link->socket, net::MessageSocket::Connect(address, {.connect_timeout_ms = 1'000,
+                                                                             .silence_ms = kTailStallMs,
+                                                                             .security = options_.security,
+                                                                             .alpn = net::kAlpnTail}));
   return link;
 }
 
 Status TailConnections::Reach(const std::string& name, const std::string& address) {
-  const bool needs_tls = name != options_.own_name && options_.needs_tls();
+  if (name == options_.own_name) return Status::Ok();
+  const bool needs_tls = options_.needs_tls();
   const MutexLock lock(mu_);
   Peer& peer = peers_[name];
   if (peer.link.ok()) {
@@ -72,7 +65,7 @@ Status TailConnections::Reach(const std::string& name, const std::string& addres
     peer.link = Status(StatusCode::kUnavailable, "the connection was lost");
   }
   const auto dial = [this, name, address] {
-    auto link = Dial(name, address);
+    auto link = Dial(address);
     const MutexLock dialed(mu_);
     peers_[name] = {address, std::move(link), TailNow() + kNanosPerSecond};
   };
@@ -80,24 +73,81 @@ Status TailConnections::Reach(const std::string& name, const std::string& addres
   return peer.link.status();
 }
 
-std::vector<Result<proto::TailReply>> TailConnections::Call(const std::vector<std::string>& names,
-                                                            const proto::TailRequest& request,
-                                                            int64_t timeout_ns) {
-  std::vector<Result<std::shared_ptr<Link>>> links;
+std::function<void()> TailConnections::Call(std::vector<std::string> names, const proto::TailRequest& request,
+                                            int64_t timeout_ns, std::function<void(const Replies&)> done) {
+  const auto call = std::make_shared<OpenCall>();
+  call->names = std::move(names);
+  call->request = request;
+  call->done = std::move(done);
+  const std::shared_future<void> ended = call->ended.get_future();
+  const auto run = [this, call, timeout_ns] {
+    Send(*call);
+    call->deadline_ns = TailNow() + timeout_ns;
+    if (const auto own_reply = SyncOwnTail(call)) End(*call, *own_reply);
+  };
+  if (!senders_.TrySubmit(run)) run();
+  return [ended] { ended.wait(); };
+}
+
+void TailConnections::Send(OpenCall& call) {
   {
     const MutexLock lock(mu_);
-    for (const std::string& name : names) links.push_back(peers_[name].link);
+    for (const std::string& name : call.names) {
+      if (name == options_.own_name) {
+        call.links.emplace_back(std::shared_ptr<Link>());
+      } else {
+        call.links.push_back(peers_[name].link);
+      }
+    }
   }
-  const std::string bytes = request.SerializeAsString();
-  for (auto& link : links) {
-    if (const Status sent = link.ok() ? (*link)->Send(bytes) : link.status(); !sent.ok()) link = sent;
+  const std::string bytes = call.request.SerializeAsString();
+  for (auto& link : call.links) {
+    if (!link.ok() || *link == nullptr) continue;
+    if (const Status sent = (*link)->Send(bytes); !sent.ok()) link = sent;
   }
-  const int64_t deadline_ns = TailNow() + timeout_ns;
-  std::vector<Result<proto::TailReply>> replies(names.size(), proto::TailReply());
+}
+
+std::optional<Result<proto::TailReply>> TailConnections::SyncOwnTail(const std::shared_ptr<OpenCall>& call) {
+  const auto watch = [this] {
+    while (const auto overdue = AwaitOverdueCall()) End(*overdue, ConfirmsTooLate());
+  };
+  {
+    const MutexLock lock(mu_);
+    if (std::exchange(syncing_, true)) return Result<proto::TailReply>(ConfirmsTooLate());
+    waits_for_disk_ = call;
+    watched_until_ns_ = call->deadline_ns;
+    if (!watching_) watching_ = watchdog_.TrySubmit(watch);
+  }
+  Result<proto::TailReply> reply = options_.own_witness->Accept(call->request);
+  const MutexLock lock(mu_);
+  syncing_ = false;
+  if (std::exchange(waits_for_disk_, nullptr) == nullptr) return std::nullopt;
+  return reply;
+}
+
+// It sleeps through the calls that end in time, so it wakes once per timeout and not once per piece.
+std::shared_ptr<TailConnections::OpenCall> TailConnections::AwaitOverdueCall() {
+  for (int64_t left_ns = 0;; std::this_thread::sleep_for(std::chrono::nanoseconds(left_ns))) {
+    const MutexLock lock(mu_);
+    left_ns = watched_until_ns_ - TailNow();
+    if (left_ns > 0) continue;
+    watching_ = waits_for_disk_ != nullptr;
+    return std::exchange(waits_for_disk_, nullptr);
+  }
+}
+
+void TailConnections::End(OpenCall& call, const Result<proto::TailReply>& own_reply) {
+  Replies replies(call.links.size(), own_reply);
   // The last one asked is likely the last to answer, and then the others cost no wait.
-  for (size_t i = links.size(); i-- > 0;)
-    replies[i] = links[i].ok() ? (*links[i])->Receive(deadline_ns) : links[i].status();
-  return replies;
+  for (size_t i = replies.size(); i-- > 0;) {
+    if (const auto& link = call.links[i]; !link.ok()) {
+      replies[i] = link.status();
+    } else if (*link != nullptr) {
+      replies[i] = (*link)->Receive(call.deadline_ns);
+    }
+  }
+  call.done(replies);
+  call.ended.set_value();
 }
 
 }  // namespace cairn::master

@@ -120,14 +120,15 @@ bool LogGroup::AwaitTails() {
   return RunUntil(20'000, [&] { return std::ranges::any_of(masters, uses_tails); });
 }
 
-std::vector<Result<proto::TailReply>> LogGroup::Call(const std::vector<std::string>& names,
-                                                     const proto::TailRequest& request, int64_t) {
-  std::vector<Result<proto::TailReply>> replies(names.size(), Status(StatusCode::kTimeout, "it is silent"));
+std::function<void()> LogGroup::Call(std::vector<std::string> names, const proto::TailRequest& request,
+                                     int64_t, std::function<void(const Replies&)> done) {
+  Replies replies(names.size(), Status(StatusCode::kTimeout, "it is silent"));
   for (size_t i = 0; i < names.size(); ++i) {
     const GroupMaster& master = masters[std::stoul(names[i].substr(1))];
     if (master.witness != nullptr && !master.deaf) replies[i] = master.witness->Accept(request);
   }
-  return replies;
+  done(replies);
+  return [] {};
 }
 
 GroupMaster& LogGroup::Add() {

@@ -91,8 +91,8 @@ struct LogGroup : TailLinks {
   void FormWithTails(size_t count = 3);
   bool AwaitTails();
   Status Reach(const std::string&, const std::string&) override { return Status::Ok(); }
-  std::vector<Result<proto::TailReply>> Call(const std::vector<std::string>& names,
-                                             const proto::TailRequest& request, int64_t timeout_ns) override;
+  std::function<void()> Call(std::vector<std::string> names, const proto::TailRequest& request,
+                             int64_t timeout_ns, std::function<void(const Replies&)> done) override;
   // A master with an empty store that is not started yet.
   GroupMaster& Add();
   void Start(GroupMaster& master);

@@ -82,9 +82,17 @@ Status ReplicatedMaster::Reach(const std::string&, const std::string& address) {
   return deps_.peer(address).up() ? Status::Ok() : Status(StatusCode::kUnavailable, "connection refused");
 }
 
-std::vector<Result<proto::TailReply>> ReplicatedMaster::Call(const std::vector<std::string>& names,
-                                                             const proto::TailRequest& request,
-                                                             int64_t timeout_ns) {
+std::function<void()> ReplicatedMaster::Call(std::vector<std::string> names,
+                                             const proto::TailRequest& request, int64_t timeout_ns,
+                                             std::function<void(const Replies&)> done) {
+  return options_.run_aside([this, names = std::move(names), request, timeout_ns, done = std::move(done)] {
+    done(AskWitnesses(names, request, timeout_ns));
+  });
+}
+
+master::TailLinks::Replies ReplicatedMaster::AskWitnesses(const std::vector<std::string>& names,
+                                                          const proto::TailRequest& request,
+                                                          int64_t timeout_ns) {
   const auto replies = std::make_shared<std::vector<Result<proto::TailReply>>>(
       names.size(), Status(StatusCode::kTimeout, "it is silent"));
   for (size_t i = 0; i < names.size() && !process_->fibers.stopped(); ++i) {

@@ -73,8 +73,10 @@ class ReplicatedMaster final : private master::TailLinks {
   struct Process;
 
   Status Reach(const std::string& name, const std::string& address) override;
-  std::vector<Result<proto::TailReply>> Call(const std::vector<std::string>& names,
-                                             const proto::TailRequest& request, int64_t timeout_ns) override;
+  std::function<void()> Call(std::vector<std::string> names, const proto::TailRequest& request,
+                             int64_t timeout_ns, std::function<void(const Replies&)> done) override;
+  Replies AskWitnesses(const std::vector<std::string>& names, const proto::TailRequest& request,
+                       int64_t timeout_ns);
   master::ReplicationOptions OptionsWith(master::Witness* witness);
   void FormatDisk();
   void StartThreads();
