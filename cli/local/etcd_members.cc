@@ -72,6 +72,7 @@ Result<std::vector<std::string>> EtcdCommandLine(const LocalLayout& layout, cons
                                 "--pre-vote=true",
                                 "--snapshot-count=5000",
                                 "--max-wals=2",
+                                "--backend-batch-interval=1s",
                                 "--enable-grpc-gateway=false",
                                 "--logger=zap",
                                 "--log-outputs=stderr"};

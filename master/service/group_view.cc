@@ -119,11 +119,15 @@ void GroupView::JudgeEtcdMembers() {
   if (revisions_.size() > kEtcdStallSamples) revisions_.pop_front();
   etcd_warnings_.clear();
   etcd_reasons_.clear();
+  const auto parsed = std::exchange(expiries_, {});
   for (KvMemberStatus& member : etcd_members_) {
     if (Settled(member.endpoint) && member.revision < std::ranges::min(revisions_))
       member.alarms.emplace_back(
           "it no longer applies changes; check its disk and its links to the other members");
-    for (const int64_t expiry : security::ExpiriesOf(member.certificate)) {
+    const auto known = parsed.find(member.certificate);
+    std::vector<int64_t>& expiries = expiries_[member.certificate];
+    expiries = known != parsed.end() ? known->second : security::ExpiriesOf(member.certificate);
+    for (const int64_t expiry : expiries) {
       const int64_t left_seconds = expiry - clock_.WallNanos() / kNanosPerSecond;
       const std::string finding =
           ExpiryFinding("the certificate of etcd member " + member.endpoint, left_seconds);

@@ -62,6 +62,8 @@ class GroupView {
   std::deque<LogEnd> ends_ CAIRN_GUARDED_BY(mu_);  // ascending
   std::vector<KvMemberStatus> etcd_members_ CAIRN_GUARDED_BY(mu_);
   std::deque<int64_t> revisions_ CAIRN_GUARDED_BY(mu_);  // etcd's highest in the last samples
+  // By certificate, of the last sample: parsing one takes half a millisecond.
+  std::map<std::string, std::vector<int64_t>> expiries_ CAIRN_GUARDED_BY(mu_);
   std::vector<std::string> etcd_warnings_ CAIRN_GUARDED_BY(mu_);
   std::vector<std::string> etcd_reasons_ CAIRN_GUARDED_BY(mu_);
   std::map<std::string, int64_t> up_since_ns_ CAIRN_GUARDED_BY(mu_);

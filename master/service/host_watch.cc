@@ -95,7 +95,9 @@ void HostWatch::Run() {
   for (uint64_t look = 1;; ++look) {
     if (const std::string now = Inputs(); std::exchange(inputs, now) != now) looked = Look();
     proto::MasterStatus found = looked;
-    if (look % 5 == 0 || !unlinked.empty())
+    // Each member renders all its metrics for this, and the leader's warning is enough.
+    const uint64_t period = context_.term.Borrow() != nullptr ? 5 : 100;
+    if (look % period == 0 || !unlinked.empty())
       unlinked_before = std::exchange(unlinked, EtcdMembersWithBrokenLinks(context_.options.group.etcd));
     if (!unlinked.empty() && unlinked == unlinked_before)
       found.add_warnings(

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 #include "common/admin_token.h"
 #include "common/peer_errors.h"
@@ -18,6 +19,7 @@ constexpr std::chrono::milliseconds kForwardPoll(50);
 // A standby also knows of no leader while etcd elects its own, which the leader survives.
 constexpr std::chrono::seconds kLongestWithoutLeader(3);
 constexpr std::chrono::seconds kLongestHandover(15);
+constexpr std::chrono::milliseconds kLongestOnKeptConnection(250);
 
 // Tells the caller that nothing was done (masters.proto).
 grpc::Status NoLeader(const std::string& reason) {
@@ -55,6 +57,11 @@ grpc::Status CallUnless(const std::function<bool()>& abort, const std::shared_pt
 
 }  // namespace
 
+LeaderForwarder::Connection LeaderForwarder::ExchangeKept(Connection next) const {
+  const MutexLock lock(mu_);
+  return std::exchange(kept_, std::move(next));
+}
+
 grpc::Status LeaderForwarder::Forward(const Call& call) const {
   const auto caller = gate_.Identify(*call.context);
   if (!caller.ok()) return {grpc::StatusCode::PERMISSION_DENIED, caller.status().message()};
@@ -62,6 +69,22 @@ grpc::Status LeaderForwarder::Forward(const Call& call) const {
   const std::string& leader = own.leader_address();
   if (leader.empty() || call.context->client_metadata().contains(kForwardedMetadata))
     return NoLeader(own.leads() ? "an election has just ended; try again" : own.reason());
+
+  // The console asks for the status every two seconds, and a handshake costs far more than the answer. Other
+  // calls cannot be repeated, and only a new connection that fails proves that nothing was done.
+  const bool repeatable = call.method == "/cairn.proto.AdminService/Status";
+  const std::string token = context_.tokens.ToForward(*call.context);
+  const auto identity = context_.authority->context();
+  if (Connection kept = repeatable ? ExchangeKept({}) : Connection();
+      kept.leader == leader && kept.identity == identity) {
+    const auto late = [end = std::chrono::steady_clock::now() + kLongestOnKeptConnection] {
+      return std::chrono::steady_clock::now() > end;
+    };
+    if (CallUnless(late, kept.channel, call, *caller, token).ok()) {
+      ExchangeKept(std::move(kept));
+      return grpc::Status::OK;
+    }
+  }
 
   auto confirmed = std::chrono::steady_clock::now();
   const auto replaced = [&] {
@@ -76,7 +99,8 @@ grpc::Status LeaderForwarder::Forward(const Call& call) const {
     return NoLeader("standby " + own.name() + " cannot reach the last leader: " + channel.status().message());
   grpc::Status status =
       CallUnless([&] { return call.context->IsCancelled() || (!call.changes_leader && replaced()); },
-                 *channel, call, *caller, context_.tokens.ToForward(*call.context));
+                 *channel, call, *caller, token);
+  if (repeatable && status.ok()) ExchangeKept({leader, identity, *channel});
   if (status.error_code() != grpc::StatusCode::CANCELLED) return status;
   return {grpc::StatusCode::UNAVAILABLE,
           "the leader at " + leader + " was lost during this call; a change may or may not have been made"};

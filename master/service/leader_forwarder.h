@@ -7,10 +7,13 @@
 
 #include <grpcpp/server_context.h>
 
+#include <memory>
 #include <string>
 
+#include "common/mutex.h"
 #include "master/service/admin_gate.h"
 #include "master/service/leadership.h"
+#include "master/service/peer_channel.h"
 
 namespace cairn::master {
 
@@ -31,9 +34,19 @@ class LeaderForwarder {
   grpc::Status Forward(const Call& call) const;
 
  private:
+  struct Connection {
+    std::string leader;
+    std::shared_ptr<const net::TlsContext> identity;
+    std::shared_ptr<grpc::Channel> channel;
+  };
+
+  Connection ExchangeKept(Connection next) const;
+
   const MasterContext& context_;
   const Leadership& leadership_;
   const AdminGate& gate_;
+  mutable Mutex mu_;
+  mutable Connection kept_ CAIRN_GUARDED_BY(mu_);  // of the last status call
 };
 
 }  // namespace cairn::master
