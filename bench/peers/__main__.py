@@ -2,6 +2,7 @@
 
 import argparse
 import datetime
+import functools
 import os
 import pathlib
 import platform
@@ -34,17 +35,31 @@ def main():
     parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
     parser.add_argument("--out", help="where the tables go (default: build/co-located, with --link docs/benchmarks, with --one-core build/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
-    parser.add_argument("--against", metavar="BIN", help="run only Cairn, in turns with the programs of another build, and print the ratios")
+    parser.add_argument("--against", metavar="BIN", help="run Cairn (or --systems) in turns with the programs of another build, and print the ratios")
+    parser.add_argument("--bin", metavar="BIN", help="with --link: measure these programs of Cairn, and build nothing")
+    parser.add_argument("--cores", type=int, help="with --link: give Cairn the thread counts of a machine with so many cores")
     arguments = parser.parse_args()
     linked = arguments.link is not None
     groups = arguments.only.split(",") if arguments.only else list(link_workloads.GROUPS)
     if (arguments.only and not linked) or not set(groups) <= set(link_workloads.GROUPS):
         parser.error(f"--only needs --link, and takes {', '.join(link_workloads.GROUPS)}")
+    if (arguments.bin or arguments.cores is not None) and not linked:
+        parser.error("--bin and --cores need --link")
+    if arguments.cores is not None:
+        if not 1 <= arguments.cores <= 4096:
+            parser.error("--cores takes 1 to 4096")
+        os.environ["CAIRN_CORES"] = str(arguments.cores)
+    for programs in filter(None, (arguments.bin, arguments.against)):
+        if not pathlib.Path(programs, "cairn").is_file():
+            parser.error(f"{programs} has no program `cairn`; give the bin directory of a build")
     if linked:
         if arguments.link < 0:
             parser.error("--link takes Mbit/s, or 0 for no limit")
         systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn, "cairn-open": remote_cairn.OpenRemoteCairn, "cairn3": remote_masters.RemoteThreeMasters}
-    wanted = arguments.systems.split(",") if arguments.systems else list(systems.ALL)
+    if arguments.bin:
+        for name in ("cairn", "cairn-open", "cairn3"):
+            systems.ALL[name] = functools.partial(systems.ALL[name], programs=pathlib.Path(arguments.bin).resolve())
+    wanted = arguments.systems.split(",") if arguments.systems else ["cairn"] if arguments.against else list(systems.ALL)
     if arguments.masters and (linked or arguments.against):
         parser.error("--masters goes with neither --link nor --against")
     if arguments.masters and not arguments.systems:
@@ -52,10 +67,12 @@ def main():
     mode = "link" if linked else "masters" if arguments.masters else "compare"
     if arguments.against:
         other = pathlib.Path(arguments.against).resolve()
-        if not (other / "cairn").is_file():
-            parser.error(f"{other} has no program `cairn`; give the bin directory of a build")
-        systems.ALL["other"] = lambda work: systems.ALL["cairn"](work, "other", other)
-        wanted = ["other", "cairn"]
+        if not set(wanted) & set(report.OTHER_BUILD):
+            parser.error("--against needs cairn or cairn3 among --systems")
+        for own, name in report.OTHER_BUILD.items():
+            if own in wanted:
+                systems.ALL[name] = functools.partial(systems.ALL[own], name=name, programs=other)
+                wanted.insert(wanted.index(own), name)
         arguments.out = arguments.out or systems.REPOSITORY / "build" / "paired"
     unknown = [name for name in wanted if name not in systems.ALL]
     if unknown:
@@ -76,7 +93,7 @@ def main():
     work = pathlib.Path(tempfile.mkdtemp(prefix="cairn-compare-", dir=arguments.work or "/var/tmp"))
     rows, failed, settings, stolen = [], {}, {}, {}
     try:
-        inputs = None if arguments.masters else workloads.Inputs(work, arguments.files)
+        inputs = None if arguments.masters or set(groups) <= set(link_workloads.UNLIMITED) else workloads.Inputs(work, arguments.files)
         for round_number in range(1, arguments.rounds + 1):
             for name in wanted[::-1] if (arguments.against or arguments.masters or "cairn-open" in wanted) and round_number % 2 == 0 else wanted:
                 if name in failed:
@@ -123,7 +140,9 @@ def facts_of(arguments, rounds, settings, failed, stolen):
     if arguments.link is not None:
         rate = f"{arguments.link} Mbit/s ({arguments.link / 8:g} MB/s) each way" if arguments.link else "unlimited rate"
         facts.append(f"the client is in its own network namespace, behind a link of {rate}; traffic among the servers is not limited. "
-                     "Rows marked 1 ms have that round trip. Traffic counts both directions and all headers")
+                     "Rows marked 1 ms have that round trip, and those marked unlimited have no limit. Traffic counts both directions and all headers")
+    if arguments.cores:
+        facts.append(f"Cairn has the thread counts of {arguments.cores} cores")
     facts += [f"{name}: {text}" for name, text in settings.items() if name not in failed]
     facts += [f"{name}: not measured, it failed: {why.splitlines()[0]}" for name, why in failed.items()]
     if any(share >= 0.005 for shares in stolen.values() for share in shares):

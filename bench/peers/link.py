@@ -67,6 +67,15 @@ class Link:
             self._on_both_ends("tc", "qdisc", "replace", "dev", device, "root", *queue.split())
 
     @contextlib.contextmanager
+    def unlimited(self) -> Iterator[None]:
+        mbit = self.mbit
+        self.shape(0)
+        try:
+            yield
+        finally:
+            self.shape(mbit)
+
+    @contextlib.contextmanager
     def delayed(self, round_trip_s: float) -> Iterator[None]:
         with self._delay_line(round_trip_s / 2):
             overhead_s = self.round_trip_s() - round_trip_s

@@ -2,6 +2,7 @@
 # mypy: allow-untyped-calls
 
 import concurrent.futures
+import contextlib
 import dataclasses
 import json
 import os
@@ -17,12 +18,15 @@ import streams
 from creates import create_files
 from link import Link
 from remote_cairn import PORTS, RemoteCairn
+from remote_gateway import gateway
 from remote_masters import RemoteThreeMasters
 from systems import System, processes, run
 from workloads import Inputs, Recorder, settle
 
 ROUND_TRIP_S = 0.001
 SCATTERED_WRITES = 8192
+UNLIMITED = ("bulk", "gateway", "parallel")  # groups that lift the link's limit
+FEW_STREAMS = ((1, "1 stream, unlimited"), (8, "8 streams, unlimited"))
 
 
 def peak_resident_mib(pid: int) -> float:
@@ -46,7 +50,8 @@ class LinkWorkloads:
 
     def measure(self, groups: list[str]) -> None:
         for group in groups:
-            GROUPS[group](self)
+            with self.link.unlimited() if group in UNLIMITED else contextlib.nullcontext():
+                GROUPS[group](self)
             self.remount()
         self.recorder.add("resident at the peak, client", "MiB", self.peak_mib)
         self.system.verify()
@@ -57,9 +62,9 @@ class LinkWorkloads:
                 self.peak_mib = max(self.peak_mib, peak_resident_mib(pid))
         self.system.remount()
 
-    def stream(self) -> None:
+    def stream(self, counts: tuple[tuple[int, str], ...] = ((1, "1 stream"), (32, "32 streams"))) -> None:
         directory = self.system.mount_point / "streams"
-        for count, label in ((1, "1 stream"), (32, "32 streams")):
+        for count, label in counts:
             each = max(1, self.mib // count)
             size = count * each * streams.MIB
             rows = {f"write {label} + fsync": streams.write, f"read {label}, cold": streams.read}
@@ -71,6 +76,32 @@ class LinkWorkloads:
                 self.recorder.add(f"{row}: traffic", "bytes/byte", carried / size)
                 self.remount()
             shutil.rmtree(directory)
+
+    def bulk(self) -> None:
+        self.stream(FEW_STREAMS)
+
+    def gateway(self) -> None:
+        if not isinstance(cairn := self.system, RemoteCairn):
+            return
+        bucket, source = cairn.mount_point / "bucket", cairn.work / "source"
+        for count, label in FEW_STREAMS:
+            each = max(1, self.mib // count)
+            streams.write(source, 1, each)
+            bucket.mkdir()
+            for method, flag in (("PUT", f"-T{source}/0"), ("GET", "--get")):
+                with gateway(cairn) as request:
+                    self.recorder.timed(
+                        f"S3 {method} {label}", "MB/s",
+                        lambda: streams.in_parallel(count, lambda n: request(f"bucket/{n}", flag)),
+                        count * each * streams.MIB / 1e6, writes=method == "PUT")
+            run("rm", "-r", bucket, source)
+
+    def parallel(self) -> None:
+        root, files = self.system.mount_point / "parallel", 4 * self.files
+        self.recorder.timed("create 4 KiB, 16 processes, unlimited", "files/s",
+                            lambda: create_files(root, files, 4096, 16), files, writes=True)
+        self.recorder.timed("unlink, 16 processes, unlimited", "files/s",
+                            lambda: streams.in_parallel(16, lambda n: run("rm", "-r", root / f"p{n}")), files)
 
     def direct(self) -> None:
         directory = self.system.mount_point / "direct"
@@ -220,4 +251,4 @@ class LinkWorkloads:
 
 
 GROUPS = {name: getattr(LinkWorkloads, name)
-          for name in "stream direct small changes commands shared names relay image".split()}
+          for name in (*"stream direct small changes commands shared names relay image".split(), *UNLIMITED)}

@@ -2,6 +2,7 @@
 # mypy: allow-untyped-calls
 
 import json
+import os
 import pathlib
 import subprocess
 from typing import Any
@@ -47,8 +48,8 @@ class RemoteCairn(Cairn):
         if not directory.exists():
             self.join_as("host", directory)
 
-    def join_as(self, role: str, directory: pathlib.Path) -> None:
-        create = [str(self.binary), "token", "create", "--role", role, "--master", self.master]
+    def join_as(self, role: str, directory: pathlib.Path, *flags: str) -> None:
+        create = [str(self.binary), "token", "create", "--role", role, "--master", self.master, *flags]
         token = subprocess.run(create, check=True, capture_output=True, text=True).stdout
         run(*self.on_client, self.binary, "join", "-", "--identity", directory, input=token)
 
@@ -57,6 +58,9 @@ class RemoteCairn(Cairn):
         if part in PORTS:
             program = "cairn-chunkserver"
             flags = ["--listen", f"{ADDRESS}:{PORTS[part]}", "--master", self.master, "--no-local-reads"]
+            cores = os.environ.get("CAIRN_CORES")
+            if cores and b"CAIRN_CORES" not in (self.programs / program).read_bytes():
+                flags.append(f"--io-threads={min(4, int(cores))}")  # what an older build takes there
         self.spawn_part(part, program, flags)
 
     def spawn_part(self, part: str, program: str, flags: list[str]) -> None:
@@ -93,5 +97,5 @@ class RemoteCairn(Cairn):
 class OpenRemoteCairn(RemoteCairn):
     secure = False
 
-    def __init__(self, work: pathlib.Path) -> None:
-        super().__init__(work, "cairn-open")
+    def __init__(self, work: pathlib.Path, programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
+        super().__init__(work, "cairn-open", programs)

@@ -14,8 +14,9 @@ ETCD_PORTS = (2301, 2302, 2303)
 class RemoteThreeMasters(RemoteCairn):
     master = ",".join(f"{ADDRESS}:{9400 + number}" for number in range(3))
 
-    def __init__(self, work: pathlib.Path, programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
-        super().__init__(work, "cairn3", programs)
+    def __init__(self, work: pathlib.Path, programs: pathlib.Path = REPOSITORY / "build/release/bin",
+                 name: str = "cairn3") -> None:
+        super().__init__(work, name, programs)
         self.etcd_ports = list(ETCD_PORTS)  # as the masters dial them
         self.master_flags: list[str] = []
 
@@ -50,7 +51,7 @@ class RemoteThreeMasters(RemoteCairn):
                        f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
                        "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in peers.items()),
                        "--heartbeat-interval=50", "--election-timeout=500", "--pre-vote=true",
-                       "--snapshot-count=5000", "--enable-grpc-gateway=false",
+                       "--snapshot-count=5000", "--backend-batch-interval=1s", "--enable-grpc-gateway=false",
                        *(side + flag for side in ("--", "--peer-") for flag in tls), log=f"etcd{port}.log")
 
     def roles(self) -> list[str]:

@@ -5,6 +5,7 @@ import statistics
 
 LESS_IS_BETTER = ("s", "ms", "µs", "MiB", "bytes/byte", "requests")
 PEERS = ("moosefs", "glusterfs", "cephfs")
+OTHER_BUILD = {"cairn": "other", "cairn3": "other3"}
 
 
 def collect(rows):
@@ -45,7 +46,7 @@ def times_better(unit, one, other):
 
 def lead(unit, medians):
     """How many times better than the best peer Cairn is; None without both."""
-    return min((times_better(unit, medians["cairn"], medians[name]) for name in (*PEERS, "other") if name in medians and "cairn" in medians), default=None)
+    return min((times_better(unit, medians["cairn"], medians[name]) for name in (("other",) if "other" in medians else PEERS) if name in medians and "cairn" in medians), default=None)
 
 
 def advantage(unit, by_system):
@@ -61,6 +62,18 @@ def ratio(one, other, unit, by_system):
 def replicated(by_system):
     times = [entry["replicated_s"] for entry in by_system.get("cairn", []) if "replicated_s" in entry]
     return f"{max(times):.1f}" if times else "–"
+
+
+def thread_costs(workload, by_system):
+    """A line for each role and system."""
+    costs = {name: [entry["costs"] for entry in entries if "costs" in entry] for name, entries in by_system.items()}
+    for role in dict.fromkeys(role for rounds in costs.values() for cost in rounds for role in cost["roles"]):
+        uses = {name: [cost | cost["roles"][role] for cost in rounds if role in cost["roles"]] for name, rounds in costs.items()}
+        columns = [medians_of(uses, field) for field in ("busiest", "total", "elapsed")]
+        for name in columns[0]:
+            other = OTHER_BUILD.get(name)
+            figures = [cell([{"value": column[name]}]) + (f" ({column[name] / column[other]:.2f}×)" if column.get(other) else "") for column in columns]
+            yield [workload, role, name, uses[name][0]["unit"], statistics.mode(use["thread"] for use in uses[name]), *figures]
 
 
 def markdown(rows, systems, facts, mode):
@@ -84,6 +97,12 @@ def markdown(rows, systems, facts, mode):
     if "cairn3" in names:
         block("Three masters", "The medians of cairn3 against the others; more than 1 is better.", ["workload", "against one master", "against CephFS", "against MooseFS"],
               [[workload, *(ratio("cairn3", other, *row) for other in ("cairn", "cephfs", "moosefs"))] for workload, row in table.items()])
+    if "other3" in names:
+        block("Three masters, paired", "More than 1 is better.", ["workload", "against the other build"],
+              [[workload, ratio("cairn3", "other3", *row)] for workload, row in table.items()])
+    block("Busiest threads", "CPU time per unit of work, of the busiest thread and of all processes of a role. In brackets: against the other build; less is better.",
+          ["workload", "role", "system", "unit", "thread", "busiest", "total", "elapsed"],
+          [line for workload, (_, by_system) in table.items() for line in thread_costs(workload, by_system)])
     cpu = [[workload, *cells(by_system, cpu_cell)] for workload, (_, by_system) in table.items()]
     block("CPU seconds", "Of program, client and servers together, while the workload ran at the sizes above.", ["workload", *names],
           [row for row in cpu if set(row[1:]) != {"–"}])
@@ -92,7 +111,7 @@ def markdown(rows, systems, facts, mode):
 
 def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
-    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1"}
+    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "other3": "#c3cad2", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1"}
     table = {workload: content for workload, content in collect(rows).items()
              if not workload.startswith(("resident", "round trip", "longest", "mount's CPU", "etcd"))}
     names = [system for system in systems if any(row["system"] == system for row in rows)]

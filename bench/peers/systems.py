@@ -383,8 +383,8 @@ class ThreeMasters(Cairn):
     name = "cairn3"
     up_flags = ("--masters", 3)
 
-    def __init__(self, work):
-        super().__init__(work, self.name)
+    def __init__(self, work, name=name, **build):
+        super().__init__(work, name, **build)
 
     def start(self):
         super().start()

@@ -13,6 +13,7 @@ import time
 
 from creates import create_files
 from systems import REPOSITORY, processes, wait_for
+from thread_times import ThreadTimes
 
 TICK = os.sysconf("SC_CLK_TCK")
 REST_S = 1.5  # about what the others take to say that all copies are there
@@ -73,12 +74,15 @@ class Recorder:
 
     def timed(self, workload, unit, work, count=None, writes=False):
         """Seconds of `work`, or `count` per second."""
-        cpu, start = cpu_seconds(), time.monotonic()
-        work()
-        took = time.monotonic() - start
-        used = cpu_seconds() - cpu
+        with ThreadTimes() as threads:
+            cpu, start = cpu_seconds(), time.monotonic()
+            work()
+            took = time.monotonic() - start
+            used = cpu_seconds() - cpu
         # A client mount that ended within the work took its own seconds along: then there is no figure.
         more = {"cpu_s": used} if used >= 0 else {}
+        cost_unit, scale = ("s", 1) if count is None else ("s/GiB", 2**30 / 1e6 / count) if unit == "MB/s" else ("µs each", 1e6 / count)
+        more["costs"] = {"unit": cost_unit, "elapsed": took * scale, "roles": threads.by_role(scale)}
         if writes:
             settle(self.system)
             if self.system.tells_replication:
