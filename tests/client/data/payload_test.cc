@@ -67,8 +67,8 @@ TEST_F(PayloadTest, ConcurrentUnalignedWritesAndFlushesKeepTheirOrderAndChecksum
     writers.emplace_back([this, base] {
       for (const size_t head : {1, 4096, 5000, 300'001, 1 << 20}) {
         Write(base + kSlot - head, head + kSlot);
-        // So many extents are logged together, with partial blocks at both ends.
-        for (size_t i = 0; i < 300; ++i) Write(base + i * 6001, 1 + i * 19);
+        // Extents that exceed a slot are logged together, with partial blocks at both ends.
+        for (size_t i = 0; i < 7; ++i) Write(base + 9 + i * 290'001, i == 0 ? 1 : 250'000);
         EXPECT_TRUE(file->Flush().ok());
       }
     });
