@@ -1,5 +1,6 @@
 // cairn-chunkserver: flags, start and end of the process.
 #include <malloc.h>
+#include <sys/resource.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -7,7 +8,6 @@
 #include <filesystem>
 #include <iostream>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "chunkserver/control/loading_reporter.h"
@@ -18,6 +18,7 @@
 #include "chunkserver/store/disk_files.h"
 #include "chunkserver/store/file_system.h"
 #include "common/command_pages.h"
+#include "common/cpu_limit.h"
 #include "common/daemon.h"
 #include "common/daemon_flags.h"
 #include "common/log.h"
@@ -26,6 +27,7 @@
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
+#include "common/net/lanes.h"
 #include "common/private_files.h"
 #include "common/terminal.h"
 #include "common/version/flag.h"
@@ -54,6 +56,13 @@ A configuration file (--config) holds the same names, one per line, for example
   master = "m1.example:9400"
   data = ["/srv/disk1", "/srv/disk2"]
 SIGHUP reads its disks and their tags again.)";
+
+// A client has a connection for each of up to 16 lanes. Half of the descriptors are left for the disks and the peers.
+size_t DefaultConnections() {
+  rlimit files{};
+  if (getrlimit(RLIMIT_NOFILE, &files) != 0) files.rlim_max = 0;
+  return std::clamp<uint64_t>(std::min<uint64_t>(files.rlim_max / 2, UsableMemoryBytes() / kMiB), 4096, DaemonOptions{}.max_open_files / 2);
+}
 
 struct Flags {
   std::vector<std::string> masters;
@@ -84,8 +93,8 @@ struct Flags {
   uint64_t defragment_bytes_per_second = ReclaimOptions{}.defragment_bytes_per_second;
   uint64_t sync_bytes_per_second = 0;
   size_t max_syncs = 0;
-  size_t max_connections = 4096;
-  size_t max_connections_per_host = 1024;
+  size_t max_connections = DefaultConnections();
+  size_t max_connections_per_host = max_connections / 4;
   size_t io_threads = 0;
   size_t read_threads = 4;
   bool no_local_reads = false;
@@ -164,16 +173,16 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
                      "how fast data is fetched for repair, all syncs together; 0: no limit");
   app.add_option("--max-syncs", f.max_syncs, "copies made here at the same time; as many again while somebody waits for those (default: 4 per disk)")
       ->check(CLI::Range(1, 1024));
-  app.add_option("--max-connections", f.max_connections, "connections of the data plane")
+  app.add_option("--max-connections", f.max_connections, "connections of the data plane; the default follows the memory")
       ->capture_default_str()
       ->check(CLI::Range(1, 100'000));
   app.add_option("--max-connections-per-host", f.max_connections_per_host, "of them from one address")
       ->capture_default_str()
       ->check(CLI::Range(1, 100'000));
   app.add_option("--io-threads", f.io_threads,
-                 "event loops of the data plane (default: one per core, at most 4)")
+                 "event loops of the data plane (default: one per core, at most 16)")
       ->check(CLI::Range(0, 64));
-  app.add_option("--read-threads", f.read_threads, "threads for reads from each disk")
+  app.add_option("--read-threads", f.read_threads, "threads for reads from each disk; if not given, an SSD gets one per core up to 16")
       ->capture_default_str()
       ->check(CLI::Range(1, 256));
   app.add_flag("--no-local-reads", f.no_local_reads,
@@ -329,12 +338,17 @@ Status FillOptions(const CLI::App& app, const Flags& flags, ServerOptions* optio
   }
   if (options->control.masters.empty())
     return Status(StatusCode::kInvalidArgument, "--master is required, unless `cairn join` was run on this machine");
-  options->io_threads = flags.io_threads != 0 ? flags.io_threads
-                                              : std::clamp<size_t>(std::thread::hardware_concurrency(), 1, 4);
+  options->io_threads = flags.io_threads != 0 ? flags.io_threads : std::min(UsableCores(), 16U);
   options->read_threads = flags.read_threads;
+  if (app.count("--read-threads") == 0) {
+    const size_t extra = std::clamp<size_t>(UsableCores(), flags.read_threads, 16) - flags.read_threads;
+    options->extra_read_threads = [extra](const std::string& path) { return IsSolidState(path) ? extra : 0; };
+  }
   options->local_reads = !flags.no_local_reads;
   options->data.max_connections = flags.max_connections;
   options->data.max_connections_per_host = flags.max_connections_per_host;
+  if (app.count("--max-connections-per-host") == 0)  // one host must not take all of a lowered limit
+    options->data.max_connections_per_host = std::clamp<size_t>(flags.max_connections / 4, 1024, flags.max_connections_per_host);
   options->commands.syncs = flags.max_syncs != 0 ? flags.max_syncs : kSyncsPerDisk * flags.data.size();
   options->commands.syncs_per_added_disk = flags.max_syncs != 0 ? 0 : kSyncsPerDisk;
   options->commands.quick_threads = std::max(options->commands.quick_threads, flags.data.size());
@@ -392,7 +406,7 @@ int Main(int argc, char** argv) {
   // whose fresh pages are several times slower.
   mallopt(M_MMAP_THRESHOLD, 32 << 20);
   mallopt(M_TRIM_THRESHOLD, 128 << 20);
-  mallopt(M_ARENA_MAX, 4);
+  mallopt(M_ARENA_MAX, static_cast<int>(std::max(4U, BulkThreads())));
 
   flags.mounts.Await(flags.data);
   flags.daemon.reloads = true;
@@ -416,7 +430,7 @@ int Main(int argc, char** argv) {
 
   metrics::Registry registry;
   DataMetrics data_metrics(registry);
-  options.data.pooled_receive_bytes = WithinMemory(options.data.pooled_receive_bytes, 16);
+  options.peer_lanes = net::DefaultLanes();  // now that the limit of open files is raised
   options.data.max_answer_bytes = WithinMemory(options.data.max_answer_bytes, 32);
   options.data.metrics = &data_metrics;  // heartbeats tell the master, whoever scrapes or not
   std::atomic<bool> was_refused{false};

@@ -94,6 +94,8 @@ class ChunkServer::Impl {
     peers.kind = wire::PeerKind::kChunkserver;
     peers.cluster = values.cluster;
     peers.security = keyring_;
+    peers.lanes = options_.peer_lanes;
+    peers.lanes_at_any_rate = options_.lanes_at_any_rate;
     peers.name = "chunkserver for copies";
     staging_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     options_.data.peers = staging_peers_.get();
@@ -130,7 +132,12 @@ class ChunkServer::Impl {
     refused_ = std::move(refused);
     StartDiskWork();
     StartControl();
+    for (const DiskStatus& disk : disks_->States()) AddReadersFor(disk);  // last: at a limit of threads, these can be spared
     return Status::Ok();
+  }
+
+  void AddReadersFor(const DiskStatus& disk) {
+    if (options_.extra_read_threads && disk.failure.ok()) readers_->WidenLane(static_cast<int>(disk.index), options_.extra_read_threads(disk.path));
   }
 
   void StartDiskWork() {
@@ -226,9 +233,13 @@ class ChunkServer::Impl {
     for (Disk& disk : changes.added) {
       disk.store->ReportDamageTo(damage_);
       if (local_reads_) local_reads_->Watch(disk.store.get());
-      if (const std::string path = disk.path; !note(path, "added", disks_->AddDisk(std::move(disk)))) continue;
+      const std::string path = disk.path;
+      if (!note(path, "added", disks_->AddDisk(std::move(disk)))) continue;
       readers_->AddThreads(options_.read_threads);
       executor_->AddThreadsForDisk();
+      for (const DiskStatus& added : disks_->States()) {
+        if (added.path == path) AddReadersFor(added);
+      }
     }
     for (const DiskStatus& disk : disks_->States()) {
       if (std::ranges::count(changes.removed, disk.index) == 0) continue;
@@ -315,8 +326,8 @@ class ChunkServer::Impl {
     peers.name = "chunkserver for fragments";
     fragment_peers_ = std::make_unique<net::DataClient>(peer_loop_->loop(), peers);
     const auto read = [this](const net::Peer& peer, const wire::ReadRequest& request, net::DataClient::Callback done) {
-      fragment_peers_->Call(peer, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
-                            clock_->NowNanos() + options_.copier.request_timeout_ms * kNanosPerMilli, std::move(done));
+      fragment_peers_->CallBulk(peer, wire::MessageType::kRead, net::SharedBytes::Own(wire::Encode(request)), {},
+                                clock_->NowNanos() + options_.copier.request_timeout_ms * kNanosPerMilli, std::move(done));
     };
     const auto damaged = [this](ChunkId fragment, ServerId holder, uint64_t offset) {
       ReportDamage(fragment, offset, kBlockBytes, "a decoder got wrong bytes from " + ToString(holder), holder);
@@ -361,9 +372,9 @@ class ChunkServer::Impl {
   std::optional<FragmentReader> fragments_;
   std::optional<ColdReads> cold_reads_;
   Forwarder forwarder_{[this](const net::Peer& peer, net::SharedBytes meta, net::SharedBytes payload, net::DataClient::Callback done) {
-    relay_peers_->Call(peer, wire::MessageType::kPush, std::move(meta), std::move(payload),
-                       peer_loop_->loop()->clock()->NowNanos() + kForwardTimeoutNanos, std::move(done));
-  }};
+    relay_peers_->CallBulk(peer, wire::MessageType::kPush, std::move(meta), std::move(payload),
+                           peer_loop_->loop()->clock()->NowNanos() + kForwardTimeoutNanos, std::move(done));
+  }, options_.peer_lanes};
   std::unique_ptr<Copier> copier_;
   std::unique_ptr<CommandExecutor> executor_;
   std::mutex change_mu_;  // held to change the disks or their rates; taken before mu_

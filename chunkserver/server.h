@@ -37,7 +37,10 @@ struct ServerOptions {
   std::string advertise;  // host:port; empty: from `listen` and the port that was bound
   std::string identity;   // see identity::KeyringOptions::directory
   size_t io_threads = 2;
+  unsigned peer_lanes = 0;  // for each kind of bulk traffic with other servers; see DataClientOptions::lanes
+  bool lanes_at_any_rate = false;  // for the simulator
   size_t read_threads = 4;
+  std::function<size_t(const std::string& disk_path)> extra_read_threads = nullptr;  // may be null
   bool local_reads = true;  // clients of this machine may read from the segment files by themselves
   DataServiceOptions data;
   CommandExecutorOptions commands;

@@ -34,6 +34,17 @@ uint32_t Seed(ChunkId chunk, uint64_t block) {
 
 constexpr std::array<std::byte, kBlockBytes> kZeros{};
 
+// A CRC is linear: another seed changes it by the CRC of zeros that starts from the seeds' difference.
+uint32_t Reseed(uint32_t checksum, uint32_t difference) {
+  static const auto by_byte = [] {
+    std::array<std::array<uint32_t, 256>, 4> tables{};
+    for (uint32_t i = 0; i < 4 * 256; ++i) tables[i / 256][i % 256] = RawCrc(i % 256 << (i / 256 * 8), kZeros);
+    return tables;
+  }();
+  for (size_t byte = 0; byte < 4; ++byte) checksum ^= by_byte[byte][difference >> (8 * byte) & 0xff];
+  return checksum;
+}
+
 }  // namespace
 
 uint32_t Crc32c(std::span<const std::byte> data) { return ~RawCrc(0xffffffffu, data); }
@@ -80,17 +91,11 @@ int64_t FirstBadBlock(ChunkId chunk, uint64_t offset, std::span<const std::byte>
   return -1;
 }
 
-// A CRC is linear: another seed changes it by the CRC of zeros that starts from the seeds' difference.
 void ConvertChecksums(ChunkId from, ChunkId to, uint64_t first_block, std::span<uint32_t> checksums) {
-  static const auto by_byte = [] {
-    std::array<std::array<uint32_t, 256>, 4> tables{};
-    for (uint32_t i = 0; i < 4 * 256; ++i) tables[i / 256][i % 256] = RawCrc(i % 256 << (i / 256 * 8), kZeros);
-    return tables;
-  }();
-  for (size_t i = 0; i < checksums.size(); ++i) {
-    const uint32_t difference = Seed(from, first_block + i) ^ Seed(to, first_block + i);
-    for (size_t byte = 0; byte < 4; ++byte) checksums[i] ^= by_byte[byte][difference >> (8 * byte) & 0xff];
-  }
+  for (size_t i = 0; i < checksums.size(); ++i)
+    checksums[i] = Reseed(checksums[i], Seed(from, first_block + i) ^ Seed(to, first_block + i));
 }
+
+uint32_t BlockChecksumOfCrc(ChunkId chunk, uint64_t block, uint32_t crc) { return Reseed(crc, ~Seed(chunk, block)); }
 
 }  // namespace cairn

@@ -32,6 +32,9 @@ uint32_t PieceChecksum(ChunkId chunk, uint64_t block, std::span<const std::byte>
 // Turns the checksums of consecutive blocks of `from` into those of the same bytes in `to`, without the bytes. A wrong one stays wrong.
 void ConvertChecksums(ChunkId from, ChunkId to, uint64_t first_block, std::span<uint32_t> checksums);
 
+// The BlockChecksum of a full block whose Crc32c is `crc`, without the bytes.
+uint32_t BlockChecksumOfCrc(ChunkId chunk, uint64_t block, uint32_t crc);
+
 // Number of blocks that the byte range [offset, offset + length) touches; 0 for length 0.
 constexpr uint64_t BlocksTouched(uint64_t offset, uint64_t length) {
   return length == 0 ? 0 : (offset + length - 1) / kBlockBytes - offset / kBlockBytes + 1;

@@ -70,6 +70,17 @@ void WorkerPool::AddThreads(size_t count) {
   for (size_t i = 0; i < count; ++i) AddThread();
 }
 
+void WorkerPool::WidenLane(int lane, size_t extra) {
+  std::lock_guard lock(mu_);
+  for (size_t& added = lanes_[lane].extra_threads; added < extra && !stopping_; ++added, ++max_running_) {
+    try {
+      AddThread();
+    } catch (const std::system_error&) {
+      return;  // the lane works with fewer
+    }
+  }
+}
+
 WorkerPool::~WorkerPool() { Stop(); }
 
 void WorkerPool::Queue(std::function<void()> task, int lane) {
@@ -119,7 +130,7 @@ WorkerPool::Lane* WorkerPool::NextLane() {
   if (running_ >= max_running_) return nullptr;
   Lane* next = nullptr;
   for (auto& [number, lane] : lanes_) {
-    if (lane.queue.empty() || (lane.running >= threads_of_lane_ && !stopping_)) continue;
+    if (lane.queue.empty() || (lane.running - std::min(lane.running, lane.extra_threads) >= threads_of_lane_ && !stopping_)) continue;
     if (next == nullptr || lane.queue.front().number < next->queue.front().number) next = &lane;
   }
   return next;

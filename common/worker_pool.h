@@ -41,6 +41,8 @@ class WorkerPool {
   void ReplaceBusyThreads();
   // Not for a pool that starts its threads on demand.
   void AddThreads(size_t count);
+  // Lets the lane use `extra` threads more than the others, and adds them. Never narrows it. Not on demand either.
+  void WidenLane(int lane, size_t extra);
   // Runs what is queued, then ends the threads.
   void Stop();
   size_t queued() const;
@@ -53,6 +55,7 @@ class WorkerPool {
   struct Lane {
     std::deque<Task> queue;
     size_t running = 0;
+    size_t extra_threads = 0;
   };
   void AddThread();  // mu_ held
   bool Staff();      // mu_ held

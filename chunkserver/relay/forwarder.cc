@@ -1,10 +1,18 @@
 #include "chunkserver/relay/forwarder.h"
 
+#include <algorithm>
+
 #include "common/log.h"
 #include "common/memory_limit.h"
 #include "common/wire/relay.h"
 
 namespace cairn::chunkserver {
+
+Forwarder::Forwarder(Push push, size_t lanes)
+    : push_(std::move(push)),
+      scale_(std::max<size_t>(1, lanes / 2)),
+      max_bytes_(WithinMemory(scale_ * kMaxBytes, 8)),
+      max_bytes_per_target_(std::max(kMaxBytesPerTarget, max_bytes_ / (kMaxBytes / kMaxBytesPerTarget))) {}
 
 void Forwarder::SetAddress(ServerId server, const std::string& address) {
   const MutexLock lock(mu_);
@@ -21,9 +29,9 @@ bool Forwarder::Forward(ServerId server, Uuid token, const net::SharedBytes& pay
   const MutexLock lock(mu_);
   if (const auto found = targets_.find(server); found != targets_.end()) {
     Target& target = found->second;
-    const bool fits = target.pushes < kMaxPushesPerTarget &&
-                      target.bytes + payload.size() <= kMaxBytesPerTarget &&
-                      stats_.queued_bytes + payload.size() <= WithinMemory(kMaxBytes, 8);
+    const bool fits = target.pushes < scale_ * kMaxPushesPerTarget &&
+                      target.bytes + payload.size() <= max_bytes_per_target_ &&
+                      stats_.queued_bytes + payload.size() <= max_bytes_;
     if (fits && !target.failed) {
       Start(target, token, payload);
       return true;

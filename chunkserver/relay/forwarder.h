@@ -20,7 +20,7 @@ namespace cairn::chunkserver {
 
 class Forwarder {
  public:
-  // Sends a kPush, with the contract of net::DataClient::Call.
+  // Sends a kPush, with the contract of net::DataClient::CallBulk.
   using Push = std::function<void(const net::Peer& peer, net::SharedBytes meta, net::SharedBytes payload,
                                   net::DataClient::Callback done)>;
   struct Stats {
@@ -29,11 +29,12 @@ class Forwarder {
     uint64_t queued_bytes = 0;
   };
 
+  // For every two lanes, as far as the memory allows.
   static constexpr size_t kMaxBytes = 128u << 20;
   static constexpr size_t kMaxBytesPerTarget = 32u << 20;
   static constexpr size_t kMaxPushesPerTarget = 1024;
 
-  explicit Forwarder(Push push) : push_(std::move(push)) {}
+  explicit Forwarder(Push push, size_t lanes = 0);
 
   void SetAddress(ServerId server, const std::string& address);
   std::string AddressOf(ServerId server) const;  // empty: not registered
@@ -53,6 +54,9 @@ class Forwarder {
   void Finish(Target& target, size_t bytes, const Status& status) CAIRN_EXCLUDES(mu_);
 
   const Push push_;
+  const size_t scale_;
+  const size_t max_bytes_;
+  const size_t max_bytes_per_target_;  // a few frozen targets must leave room for the others
   mutable Mutex mu_;
   std::map<ServerId, Target> targets_ CAIRN_GUARDED_BY(mu_);  // never erased: calls refer to them
   Stats stats_ CAIRN_GUARDED_BY(mu_);

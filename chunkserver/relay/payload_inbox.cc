@@ -2,14 +2,37 @@
 
 #include <utility>
 
+#include "common/checksum.h"
+
 namespace cairn::chunkserver {
+namespace {
+
+// The deleter of a payload's owner.
+struct ChargedPayload {
+  std::shared_ptr<std::atomic<size_t>> used_bytes;
+  net::SharedBytes payload;
+  std::vector<uint32_t> crcs;
+
+  void operator()(const void*) const { *used_bytes -= payload.size(); }
+};
+
+}  // namespace
+
+std::span<const uint32_t> PayloadInbox::BlockCrcs(const net::SharedBytes& payload) {
+  const auto* charged = std::get_deleter<ChargedPayload>(payload.owner);
+  if (charged == nullptr || charged->payload.data() != payload.data()) return {};
+  return std::span(charged->crcs).first(payload.size() / kBlockBytes);
+}
 
 void PayloadInbox::Put(Uuid token, net::SharedBytes payload, int64_t now_ns) {
+  std::vector<uint32_t> crcs(payload.size() / kBlockBytes);
+  for (size_t i = 0; i < crcs.size(); ++i)
+    crcs[i] = Crc32c(payload.bytes.subspan(i * kBlockBytes, kBlockBytes));
   Receiver receiver;
   {
     const MutexLock lock(mu_);
     if (unclaimed_.contains(token)) return;
-    payload = Charge(std::move(payload));
+    payload = Charge(std::move(payload), std::move(crcs));
     const auto claim = claims_.extract(token);
     if (!claim) {
       if (payload.empty()) return;
@@ -46,14 +69,14 @@ void PayloadInbox::Expire(int64_t now_ns) {
   while (!by_age_.empty() && now_ns - by_age_.front().since_ns >= kKeepNanos) DropOldest();
 }
 
-net::SharedBytes PayloadInbox::Charge(net::SharedBytes payload) {
+net::SharedBytes PayloadInbox::Charge(net::SharedBytes payload, std::vector<uint32_t> crcs) {
   const auto bytes = payload.bytes;
   while (used_bytes() + bytes.size() > max_bytes_) {
     if (by_age_.empty()) return {};
     DropOldest();
   }
   *used_bytes_ += bytes.size();
-  auto release = [used = used_bytes_, kept = std::move(payload)](const void*) { *used -= kept.size(); };
+  ChargedPayload release{used_bytes_, std::move(payload), std::move(crcs)};
   return {bytes, std::shared_ptr<const void>(bytes.data(), std::move(release))};
 }
 

@@ -13,6 +13,8 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <span>
+#include <vector>
 
 #include "common/clock.h"
 #include "common/ids.h"
@@ -38,6 +40,10 @@ class PayloadInbox {
   void Expire(int64_t now_ns);
   size_t used_bytes() const { return *used_bytes_; }
 
+  // The Crc32c of each full block of a payload that a receiver got; nothing for other bytes. Put computes
+  // them, so that work is spread like the payloads, and finds them in the CPU's cache.
+  static std::span<const uint32_t> BlockCrcs(const net::SharedBytes& payload);
+
  private:
   struct Unclaimed {
     Uuid token;
@@ -46,7 +52,7 @@ class PayloadInbox {
   };
 
   // Returns nothing if there is no room.
-  net::SharedBytes Charge(net::SharedBytes payload) CAIRN_REQUIRES(mu_);
+  net::SharedBytes Charge(net::SharedBytes payload, std::vector<uint32_t> crcs) CAIRN_REQUIRES(mu_);
   void DropOldest() CAIRN_REQUIRES(mu_);
 
   const size_t max_bytes_;

@@ -1,11 +1,13 @@
 #include "chunkserver/service/data_service.h"
 
+#include <algorithm>
 #include <future>
 #include <memory>
 #include <unordered_map>
 #include <utility>
 
 #include "chunkserver/service/data_session.h"
+#include "chunkserver/service/loop_chooser.h"
 #include "common/log.h"
 #include "common/memory_limit.h"
 #include "common/net/buffer_pool.h"
@@ -21,6 +23,19 @@ using net::FrameConnection;
 constexpr int64_t kSweepNanos = kNanosPerSecond;
 // Relayed payloads also count while they are queued at a disk; busy disks must leave this much for the others.
 constexpr size_t kWaitingPayloadBytes = 192u << 20;
+// That and the options' budgets of the whole service are for so many loops, and grow with more.
+constexpr size_t kLoopsPerBudget = 4;
+// Clients open their lanes all at once, and many clients may start together.
+constexpr int kListenBacklog = 4096;
+constexpr size_t kLoopsPerAcceptor = 2;
+
+using LoopThreads = std::vector<std::unique_ptr<net::EventLoopThread>>;
+
+std::vector<EventLoop*> StartAcceptors(size_t data_loops, LoopThreads& threads) {
+  std::vector<EventLoop*> loops(std::max<size_t>(1, data_loops / kLoopsPerAcceptor));
+  for (EventLoop*& loop : loops) loop = threads.emplace_back(std::make_unique<net::EventLoopThread>("accept"))->loop();
+  return loops;
+}
 
 // Runs a task on a loop and waits for it. Not from the loop itself.
 void RunOn(EventLoop* loop, const std::function<void()>& task) {
@@ -44,22 +59,23 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
         readers_(readers),
         stager_(disks, readers, options.peers, damage, SystemClock::Get()),
         staging_(std::make_shared<StagingBudget>(options.staging.bytes)),
-        pool_(options.pooled_receive_bytes),
-        inbox_(WithinMemory(kWaitingPayloadBytes + disks->count() * DiskQueue::kMaxBytes, 4)),
+        pool_(WithinMemory(ForLoops(options.pooled_receive_bytes), 16)),
+        inbox_(WithinMemory(ForLoops(kWaitingPayloadBytes) + disks->count() * DiskQueue::kMaxBytes, 4)),
         server_(
-            {acceptor_.loop()},
+            StartAcceptors(loops_.size(), acceptors_),
             {.max_connections = options.max_connections,
              .max_connections_per_host = options.max_connections_per_host,
+             .backlog = kListenBacklog,
              .socket_buffer_bytes = options.socket_buffer_bytes},
-            [this](EventLoop*, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-              Open(std::move(socket), std::move(peer), std::move(slot));
+            [this](EventLoop* acceptor, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+              Open(acceptor, std::move(socket), std::move(peer), std::move(slot));
             }) {
     for (EventLoop* loop : loops_) sessions_[loop].stand_in = std::make_unique<LoopStandIn>(loop);
   }
 
   Status Start(const net::HostPort& where) {
     Status status;
-    RunOn(acceptor_.loop(), [&] { status = server_.Start(where); });
+    RunOn(acceptors_.front()->loop(), [&] { status = server_.Start(where); });
     if (!status.ok()) return status;
     for (EventLoop* loop : loops_) {
       RunOn(loop, [&] { ArmSweep(loop); });
@@ -69,8 +85,8 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
 
   void Stop() {
     if (std::exchange(stopped_, true)) return;
-    RunOn(acceptor_.loop(), [&] { server_.Stop(); });
-    acceptor_.Stop();  // no handshake ends after this
+    RunOn(acceptors_.front()->loop(), [&] { server_.Stop(); });
+    for (const auto& acceptor : acceptors_) acceptor->Stop();  // no handshake ends after this
     for (EventLoop* loop : loops_) {
       RunOn(loop, [&] {
         PerLoop& own = sessions_.at(loop);
@@ -98,20 +114,23 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     std::unique_ptr<LoopStandIn> stand_in;
   };
 
+  size_t ForLoops(size_t bytes) const { return std::max(bytes, bytes / kLoopsPerBudget * loops_.size()); }
+
   // On the acceptor's thread, so that handshakes delay no request.
-  void Open(net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
+  void Open(EventLoop* acceptor, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
     auto hand_on = [this, peer = std::move(peer), slot = std::move(slot)](Result<std::unique_ptr<net::Stream>> stream) {
       if (!stream.ok()) {
         CAIRN_LOG(Debug, "data plane: {}: {}", peer, stream.status().message());
         return;
       }
-      EventLoop* const loop = loops_[next_loop_++ % loops_.size()];
+      const auto places = std::make_shared<std::pair<LoopChooser::Place, std::shared_ptr<void>>>(chooser_.Choose(net::HostOf(peer)), slot);
+      EventLoop* const loop = loops_[*places->first];
       const auto moved = std::make_shared<std::unique_ptr<net::Stream>>(*std::move(stream));
-      loop->Post([this, loop, moved, peer, slot] { Accept(loop, std::move(*moved), peer, slot); });
+      loop->Post([this, loop, moved, peer, places] { Accept(loop, std::move(*moved), peer, places); });
     };
     const net::TlsAccept tls{.context = options_.security ? options_.security->context() : nullptr};
     if (!tls.context) return hand_on(net::MakeTcpStream(std::move(socket)));
-    net::AcceptTlsOrPlain(acceptor_.loop(), std::move(socket), tls, std::move(hand_on), options_.greeting_timeout_ms);
+    net::AcceptTlsOrPlain(acceptor, std::move(socket), tls, std::move(hand_on), options_.greeting_timeout_ms);
   }
 
   void Accept(EventLoop* loop, std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
@@ -178,7 +197,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
       queues.push_back({connection->queued_bytes(), connection->send_waits_since_ns()});
     }
     net::SlowReaderLimits limits = options_.slow_readers;
-    limits.queued_bytes /= loops_.size();
+    limits.queued_bytes = WithinMemory(ForLoops(limits.queued_bytes), 4) / loops_.size();
     for (const size_t slow : net::SlowReaders(queues, now, limits))
       connections[slow]->Close(Status(StatusCode::kResourceExhausted, "it does not read its answers"));
   }
@@ -193,8 +212,8 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
   PayloadInbox inbox_;
   std::unordered_map<EventLoop*, PerLoop>
       sessions_;  // each entry is of its loop's thread; the map does not change
-  size_t next_loop_ = 0;  // of the acceptor
-  net::EventLoopThread acceptor_{"accept"};
+  LoopChooser chooser_{loops_.size()};
+  LoopThreads acceptors_;  // the first one listens
   net::FrameServer server_;
   uint64_t refused_told_ = 0;
   bool stopped_ = false;

@@ -34,6 +34,18 @@ ChunkId ChunkOfItem(const auto& item) { return item.chunk; }
 Status RefusedItem() { return {StatusCode::kAccessDenied, "the master gave this identity no capability for the chunk"}; }
 Status TooManyReads() { return {StatusCode::kResourceExhausted, "too many reads are queued at this chunkserver"}; }
 
+// Spares the disk's one thread this work. It still finds and reports a mismatch.
+bool FullBlocksMatch(const wire::MutateRequest& request, const SharedBytes& data) {
+  const replication::Mutation& write = request.mutation;
+  if (data.size() < kBlockBytes) return false;
+  const std::span<const uint32_t> crcs = PayloadInbox::BlockCrcs(data);
+  if (crcs.empty() || write.offset % kBlockBytes != 0) return FirstBadBlock(write.chunk, write.offset, data.bytes, request.checksums) < 0;
+  for (size_t i = 0; i < crcs.size(); ++i) {
+    if (BlockChecksumOfCrc(write.chunk, write.offset / kBlockBytes + i, crcs[i]) != request.checksums[i]) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 DataSession::DataSession(net::EventLoop* loop, LoopStandIn* stand_in, const RequestHandler* handler, WorkerPool* readers,
@@ -337,7 +349,7 @@ DiskDispatcher::Completion DataSession::ContinueRead(const std::shared_ptr<DiskR
   StartedReply started = read->start();
   if (auto* reply = std::get_if<Reply>(&started)) return completion(std::move(*reply));
   const bool taken = readers_->TrySubmit(
-      [this, completion, rest = std::get<1>(std::move(started))] { dispatcher_->Deliver(completion(rest())); },
+      [this, completion, bytes = read->bytes, rest = std::get<1>(std::move(started))] { dispatcher_->Deliver(completion(rest()), bytes); },
       static_cast<int>(read->disk));
   return taken ? nullptr : completion(read->refuse(TooManyReads()));
 }
@@ -429,6 +441,7 @@ void DataSession::Mutate(FrameConnection& connection, const Frame& frame, wire::
   };
   if (!disk.ok()) return answer({.status = disk.status()});
   if (limits_.pace != nullptr) limits_.pace->CountTraffic(*disk, bytes);
+  request.full_blocks_verified = FullBlocksMatch(request, data);
   dispatcher_->Submit(*disk, {mutation.chunk}, bytes,
                       [this, request = std::move(request), data = std::move(data), answer = std::move(answer)](const Status& refusal) mutable {
                         wire::MutateReply reply = refusal.ok() ? handler_->Mutate(request, data.bytes) : wire::MutateReply{.status = refusal};

@@ -7,6 +7,8 @@ namespace {
 
 // Nearly every data sync takes less; a shorter time would often wake the loop for nothing.
 constexpr int64_t kHoldForSyncNanos = 10 * kNanosPerMilli;
+// Such a request is part of a stream, so more follows even if none is queued yet.
+constexpr size_t kStreamingBytes = 256u << 10;
 
 }  // namespace
 
@@ -27,10 +29,10 @@ void DiskDispatcher::Submit(uint32_t disk, std::vector<ChunkId> changed, size_t 
   for (const ChunkId chunk : changed) ++pending_.try_emplace(chunk, Changes{disk}).first->second.count;
   ++queued_;
   DiskQueue::Task task{.connection = this, .chunk = changed.empty() ? ChunkId{} : changed[0], .bytes = bytes};
-  task.run = [self = shared_from_this(), slot = slot_.lock(), changed = std::move(changed),
+  task.run = [self = shared_from_this(), slot = slot_.lock(), bytes, changed = std::move(changed),
               work = std::move(work)](const Status& refusal) mutable {
     Completion completion = work(refusal);
-    const More more = --self->queued_ > 0 ? More::kFollows : More::kNo;
+    const More more = --self->queued_ > 0 || bytes >= kStreamingBytes ? More::kFollows : More::kNo;
     if (completion || !changed.empty()) self->Enqueue({std::move(changed), std::move(completion)}, more);
   };
   DiskQueue& queue = disks_->queue(disk);
@@ -45,7 +47,9 @@ void DiskDispatcher::Submit(uint32_t disk, std::vector<ChunkId> changed, size_t 
   });
 }
 
-void DiskDispatcher::Deliver(Completion completion) { Enqueue({{}, std::move(completion)}, More::kNo); }
+void DiskDispatcher::Deliver(Completion completion, size_t reply_bytes) {
+  Enqueue({{}, std::move(completion)}, reply_bytes >= kStreamingBytes ? More::kFollows : More::kNo);
+}
 
 void DiskDispatcher::Enqueue(Delivery delivery, More more) {
   {

@@ -36,7 +36,7 @@ class DiskDispatcher : public std::enable_shared_from_this<DiskDispatcher> {
   bool Pending(ChunkId chunk) const { return pending_.contains(chunk); }
   // `changed`: the chunks that the work changes. `bytes`: the memory that it holds.
   void Submit(uint32_t disk, std::vector<ChunkId> changed, size_t bytes, Work work);
-  void Deliver(Completion completion);
+  void Deliver(Completion completion, size_t reply_bytes = 0);
   // A sync follows the chunk's pending changes: their completions wait briefly, to share one packet with it.
   void HoldForSync(ChunkId chunk);
   // A queue that this connection uses is full.

@@ -79,12 +79,12 @@ void Stager::AskNext(const std::shared_ptr<Work>& work, Status failure) {
                                  .exact = true,
                                  .offset = work->request.source_offset,
                                  .length = work->request.length};
-    return peers_->Call({carrier.server, carrier.address}, wire::MessageType::kRead,
-                        net::SharedBytes::Own(wire::Encode(read)), {},
-                        clock_->NowNanos() + kAskTimeoutMs * kNanosPerMilli,
-                        [this, work](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
-                          OnReply(work, transport, meta, std::move(data));
-                        });
+    return peers_->CallBulk({carrier.server, carrier.address}, wire::MessageType::kRead,
+                            net::SharedBytes::Own(wire::Encode(read)), {},
+                            clock_->NowNanos() + kAskTimeoutMs * kNanosPerMilli,
+                            [this, work](const Status& transport, std::span<const std::byte> meta, net::SharedBytes data) {
+                              OnReply(work, transport, meta, std::move(data));
+                            });
   }
   work->done({.status = Status(StatusCode::kUnavailable, "chunk " + ToString(work->request.source) + " at " +
                                                              ToString(work->request.want) + " could not be fetched (" +

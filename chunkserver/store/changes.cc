@@ -21,6 +21,18 @@ constexpr uint64_t kStateRecordBytes = kRecordHeaderBytes;
 // Others wait for the store's lock meanwhile.
 constexpr size_t kSealsTogether = 128;
 
+// Partial blocks get new checksums from the store, which would hide damage done while they were queued.
+int64_t FirstBadPiece(const wire::MutateRequest& request, std::span<const std::byte> data) {
+  const Mutation& write = request.mutation;
+  const size_t head = std::min<size_t>(data.size(), -write.offset % kBlockBytes);
+  const size_t tail = (data.size() - head) % kBlockBytes;
+  const uint64_t first = write.offset / kBlockBytes;
+  const size_t last = request.checksums.size() - 1;
+  if (head != 0 && PieceChecksum(write.chunk, first, data.first(head)) != request.checksums[0]) return 0;
+  if (tail != 0 && PieceChecksum(write.chunk, first + last, data.last(tail)) != request.checksums[last]) return static_cast<int64_t>(last);
+  return -1;
+}
+
 }  // namespace
 
 Status ValidateMutation(const wire::MutateRequest& request, std::span<const std::byte> data) {
@@ -45,7 +57,8 @@ Status ValidateMutation(const wire::MutateRequest& request, std::span<const std:
         return invalid("a write of " + std::to_string(mutation.length) + " bytes came with " +
                        std::to_string(request.checksums.size()) + " checksums");
       }
-      const int64_t bad = FirstBadBlock(mutation.chunk, mutation.offset, data, request.checksums);
+      const int64_t bad = request.full_blocks_verified ? FirstBadPiece(request, data)
+                                                       : FirstBadBlock(mutation.chunk, mutation.offset, data, request.checksums);
       if (bad >= 0) {
         return {StatusCode::kCorrupt,
                 "write to chunk " + ToString(mutation.chunk) + " refused: block " +

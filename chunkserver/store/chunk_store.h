@@ -182,7 +182,7 @@ class ChunkStore {
   virtual Result<std::set<ChunkId>> FindLostReplicas() { return std::set<ChunkId>(); }
 
   // Protocol changes. On refusal the present ReplicaInfo is in `info` when the chunk is known.
-  // Mutate: checks the data against the checksums that came with it (kCorrupt) before anything is changed.
+  // Mutate: checks the data against the checksums that came with it (kCorrupt) before anything is changed; it may skip verified blocks.
   virtual Status Mutate(const wire::MutateRequest& request, std::span<const std::byte> data,
                         replication::ReplicaInfo* info) = 0;
   virtual Status Begin(ChunkId chunk, Epoch epoch, Stamp base, replication::ReplicaInfo* info) = 0;

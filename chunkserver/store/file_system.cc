@@ -10,6 +10,8 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include <fstream>
+
 #include "common/log.h"
 #include "common/net/socket.h"
 
@@ -37,6 +39,16 @@ std::string FileSystemId(const std::string& directory) {
   if (statvfs(directory.c_str(), &space) != 0 || space.f_fsid == 0) return device;
   // Copies of one disk image have the same f_fsid. Without a block device, st_dev may differ between mounts.
   return "fs-" + std::to_string(space.f_fsid) + (major(info.st_dev) != 0 ? "-" + device : "");
+}
+
+bool IsSolidState(const std::string& directory, const std::string& sysfs) {
+  struct stat info{};
+  if (stat(directory.c_str(), &info) != 0) return false;
+  const std::string device = fmt::format("{}/dev/block/{}:{}", sysfs, major(info.st_dev), minor(info.st_dev));
+  for (const char* file : {"/queue/rotational", "/../queue/rotational"}) {  // a partition has no queue
+    if (int rotates = 0; std::ifstream(device + file) >> rotates) return rotates == 0;
+  }
+  return false;
 }
 
 void SettleFreeSpace(const std::string& directory) {

@@ -15,6 +15,9 @@ std::string FileSystemId(const std::string& directory);
 // space may not reflect writes, even synced ones, or deletions before the next commit (30 s).
 bool IsBtrfs(const std::string& directory);
 
+// Whether the kernel says that the directory's block device does not rotate. Tests pass another `sysfs`.
+bool IsSolidState(const std::string& directory, const std::string& sysfs = "/sys");
+
 // Makes recent allocations and deletions show in the free space. Best effort.
 void SettleFreeSpace(const std::string& directory);
 

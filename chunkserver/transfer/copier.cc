@@ -551,7 +551,9 @@ class Copier::Run {
     }
     const int64_t deadline =
         copier_->clock_->NowNanos() + copier_->options_.request_timeout_ms * kNanosPerMilli;
-    copier_->peers_->Call(
+    // Tiny chunks are cheaper on one connection, where their requests and answers share packets.
+    const bool bulk = type == wire::MessageType::kRead && task_.length > kDigestRangeBytes;
+    (copier_->peers_->*(bulk ? &net::DataClient::CallBulk : &net::DataClient::Call))(
         task_.sources[source], type, net::SharedBytes::Own(std::move(meta)), {}, deadline,
         [promise, slot, clock = copier_->clock_](Status status, std::span<const std::byte> reply_meta, net::SharedBytes data) {
           if (slot && !data.empty()) slot->Delivered(clock->NowNanos());

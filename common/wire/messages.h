@@ -41,6 +41,7 @@ struct HelloReply {
 struct MutateRequest {
   replication::Mutation mutation;
   std::vector<uint32_t> checksums;
+  bool full_blocks_verified = false;  // not on the wire: the receiver found that they match their checksums
 };
 struct MutateReply {
   Status status;

@@ -109,6 +109,22 @@ TEST_F(RelayGateTest, ACancelledOrExpiredClaimReleasesWhatWaitsBehindIt) {
   EXPECT_EQ(handled_, behind);
 }
 
+TEST_F(RelayGateTest, EveryOrderOfClaimCancellationAndCopiesEndsOnceAndKeepsNothing) {
+  std::string order = "cmpp";
+  for (uint64_t token = 1; token <= 12; ++token, std::ranges::next_permutation(order)) {
+    uint64_t mutation = 0;
+    for (const char step : order) {
+      if (step == 'c') Send(MessageType::kPush, wire::Encode(wire::PushRequest{{1, token}}));
+      if (step == 'm') mutation = Relayed(token);
+      if (step == 'p') Push(token);
+    }
+    EXPECT_EQ(std::exchange(handled_, {}), Missing(mutation) ? Ids{} : Ids{mutation}) << order;
+    inbox_.Expire(clock_.NowNanos() + PayloadInbox::kKeepNanos);
+    EXPECT_EQ(inbox_.used_bytes(), 0u) << order;
+    EXPECT_EQ(gate_.use_count(), 1) << order;
+  }
+}
+
 TEST_F(RelayGateTest, AFullGateStopsWaiting) {
   const uint64_t by_bytes = Relayed(1);
   for (size_t i = 0; i < RelayGate::kMaxWaitingBytes >> 20; ++i) Direct(kChunk);
