@@ -52,7 +52,15 @@ void DeleteAhead::OnUnlinked(SessionId session, InodeId directory, uint64_t entr
   // Listings show the newest entry first, with the lowest number; who removes what he made himself often begins with the oldest.
   const bool listed_order = stream.directory == directory ? entry > stream.last_entry : stream.listed_order;
   if (stream.directory != directory || listed_order != stream.listed_order) stream.through = entry;
-  stream.directory = directory;
+  // Several processes of one mount take turns, each in its directory. One window would serve just one of them, so each gets a small one.
+  constexpr size_t kStep = 16;
+  const bool in_turns = std::exchange(stream.directory, directory) != directory && stream.waiting > stream.window / 2;
+  if (in_turns && entry % kStep == 0 && stream.run >= deps_.options.delete_ahead_after && stream.waiting < 4 * kMaxWindow) {
+    Stream turn = stream;
+    turn.window = 2 * kStep;
+    Prepare(session, turn);
+    stream.waiting = turn.waiting;
+  }
   stream.listed_order = listed_order;
   stream.last_entry = entry;
   if (stream.run < deps_.options.delete_ahead_after || stream.waiting > stream.window / 2) return;

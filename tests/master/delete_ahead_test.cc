@@ -59,6 +59,30 @@ TEST_F(DeleteAheadTest, AlsoInTheOrderOfTheListing) {
   EXPECT_LT(Commands() - before, size_t{3 * kFiles / 3});
 }
 
+TEST_F(DeleteAheadTest, AlsoWhenSeveralDirectoriesTakeTurns) {
+  constexpr int kDirectories = 8;
+  constexpr int kAll = kDirectories * 128;
+  Make(kAll);
+  std::vector<uint64_t> directories;
+  for (int i = 0; i < kAll; ++i) {
+    proto::Request request;
+    request.mutable_mkdir()->set_parent(kRoot);
+    request.mutable_mkdir()->set_name("d" + Name(i));
+    if (i < kDirectories) directories.push_back(a_->Call(request).entry().attr().inode());
+    request.mutable_rename()->set_parent(kRoot);
+    request.mutable_rename()->set_name(Name(i));
+    request.mutable_rename()->set_new_parent(directories[i % kDirectories]);
+    request.mutable_rename()->set_new_name(Name(i));
+    ASSERT_EQ(CodeOf(a_->Call(request)), StatusCode::kOk);
+  }
+  int unprepared = 0;
+  for (int i = kAll - 1; i >= 0; --i) {
+    unprepared += Tombstones(chunks_[i]) == 0;
+    ASSERT_EQ(CodeOf(a_->Unlink(directories[i % kDirectories], Name(i))), StatusCode::kOk) << i;
+  }
+  EXPECT_LT(unprepared, kAll / 4);
+}
+
 TEST_F(DeleteAheadTest, WhatWasRemovedBeforeDoesNotHideWhatFollows) {
   Make(220);
   for (int i = 20; i < 190; ++i) ASSERT_EQ(CodeOf(a_->Unlink(kRoot, Name(i))), StatusCode::kOk) << i;
