@@ -87,7 +87,7 @@ add_subdirectory(tails)
 # With sockets around it.
 cairn_library(cairn_master_serving
   SOURCES service/connections.cc service/elected_leadership.cc service/frame_service.cc service/log_metrics.cc
-          service/serving_term.cc service/sole_leadership.cc
+          service/serving_term.cc service/socket_thread.cc service/sole_leadership.cc
   DEPS cairn_admin_token cairn_etcd cairn_master_replication cairn_master_seed
        cairn_console cairn_metrics_endpoint cairn_master_core cairn_meta_store cairn_grpc cairn_grpc_channel cairn_net cairn_proto_text)
 

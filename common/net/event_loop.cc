@@ -226,9 +226,10 @@ void EventLoop::Round(std::unique_lock<std::mutex>& lock) {
   busy_ns_.fetch_add(clock_->NowNanos() - started, std::memory_order_relaxed);
 }
 
-bool EventLoop::RunReleased(Task task) {
+bool EventLoop::RunReleased(Task task, Task then) {
   if (own_thread_ != std::this_thread::get_id() || released_ || released_task_) return false;
   released_task_ = std::move(task);
+  after_release_ = std::move(then);
   return true;
 }
 
@@ -242,11 +243,12 @@ void EventLoop::Release(std::unique_lock<std::mutex>& lock) {
   task();
   task = nullptr;
   busy_ns_.fetch_add(clock_->NowNanos() - started, std::memory_order_relaxed);
-  lock.lock();
   released_ = false;
+  lock.lock();
   if (standing_in_) Wake();
   stand_in_left_.wait(lock, [this] { return !standing_in_; });
   SetRunner(std::this_thread::get_id());
+  if (after_release_) Post(std::exchange(after_release_, nullptr));
 }
 
 void EventLoop::StandIn() {

@@ -65,8 +65,8 @@ class EventLoop {
   void RunOrPost(Task task);
 
   // After this round the thread in Run releases the loop and runs `task`, which may block if another thread then calls StandIn.
-  // False: the caller is not that thread, or this round has such a task already.
-  [[nodiscard]] bool RunReleased(Task task);
+  // False: the caller is not that thread, or this round has such a task already. `then` is posted once that thread has the loop again.
+  [[nodiscard]] bool RunReleased(Task task, Task then = nullptr);
   // Runs the loop on the calling thread for as long as it is released. One thread at a time.
   void StandIn();
 
@@ -124,7 +124,8 @@ class EventLoop {
   std::vector<Task> sends_;
   std::thread::id own_thread_;  // the one in Run
   Task released_task_;
-  bool released_ = false;
+  Task after_release_;
+  std::atomic<bool> released_{false};  // cleared without run_mu_, which a busy stand-in hardly ever lets go
   bool standing_in_ = false;
   std::condition_variable stand_in_left_;
   int64_t waits_until_ns_ = 0;  // whoever waits for events; what is due earlier must wake somebody

@@ -12,6 +12,8 @@ constexpr int64_t kFullDiskRetryNanos = 200 * kNanosPerMilli;
 // What a command reads it reads again when it is applied, and much of it (the directory, the session) the
 // next command too.
 constexpr size_t kReadCacheBytes = 8u << 20;
+// Then rounds wait for the disk. Otherwise they would time out recalls and commands that were never sent.
+constexpr int64_t kLongestLocalFlightNanos = 20 * kNanosPerMilli;
 
 }  // namespace
 
@@ -134,7 +136,9 @@ void CommitPipeline::RunDurable() {
 
 void CommitPipeline::BeginRound() {
   if (failed_.ok() && !log_.leads()) failed_ = log_.ConfirmLeadership();
-  if (MayLand()) Land();
+  const bool slow =
+      local_write_in_flight() && time_.clock().NowNanos() - took_off_ns_ > kLongestLocalFlightNanos;
+  if (slow || MayLand()) Land();
 }
 
 void CommitPipeline::TakeOff() {
@@ -147,26 +151,41 @@ void CommitPipeline::TakeOff() {
   };
   if (!log_.BeginAppend(txn_, wake)) return;
   in_flight_index_ = log_index_;
+  took_off_ns_ = time_.clock().NowNanos();
+  sync_on_landing_ = std::exchange(sync_wanted_, false);
   txn_.SetAside();
   hooks_.before_release();
+  std::swap(outbox_.in_flight_, outbox_.open_);
+}
+
+void CommitPipeline::TakeBack() {
+  failed_ = Status::Ok();
+  log_full_ = true;
+  in_flight_index_.reset();
+  sync_wanted_ = sync_wanted_ || sync_on_landing_;
+  txn_.TakeBack();
+  outbox_.in_flight_.Append(std::exchange(outbox_.open_, {}));
   std::swap(outbox_.in_flight_, outbox_.open_);
 }
 
 void CommitPipeline::Land() {
   if (!in_flight_index_ || !failed_.ok()) return;
   failed_ = txn_.CommitAside([this, index = *in_flight_index_] { return log_.Append(&txn_, index); });
+  if (failed_.code() == StatusCode::kNoSpace && !log_.replicated()) return TakeBack();
   if (failed_.ok()) failed_ = log_.ConfirmLeadership();
   if (!failed_.ok()) return;
   in_flight_index_.reset();
+  if (sync_on_landing_) log_.RequestSync();
   outbox_.early_.Release(durable_index());
   outbox_.in_flight_.Release(durable_index());
 }
 
 Status CommitPipeline::CommitOrOverlap() {
   constexpr size_t kMaxOpenBytes = 1 << 20;
-  if (!log_.replicated() || !answers_.empty() || txn_.change_bytes() > kMaxOpenBytes) return Commit();
   if (MayLand()) Land();
   CAIRN_RETURN_IF_ERROR(failed_);
+  const bool overlap = log_.replicated() || (overlap_local_ && !log_full_ && !sync_owed_);
+  if (!overlap || !answers_.empty() || txn_.change_bytes() > kMaxOpenBytes) return Commit();
   if (!in_flight_index_ && !txn_.empty() && !log_.AppendIsDecided()) {
     timers_.At(time_.now() + kNanosPerMilli, [] {});  // a heartbeat is in flight
   } else {
@@ -190,11 +209,13 @@ Status CommitPipeline::Commit() {
     if (Status status = log_.Append(&txn_, log_index_); !status.ok()) {
       CAIRN_LOG(Error, "commit of the metadata failed: {}", status.ToString());
       if (status.code() != StatusCode::kNoSpace) return status;
+      log_full_ = true;
       // The batch is unchanged and its output is still held, so a later round can commit it.
       timers_.At(time_.now() + kFullDiskRetryNanos, [] {});
       return log_.ConfirmLeadership();
     }
   }
+  log_full_ = false;
   if (std::exchange(sync_owed_, false)) CAIRN_RETURN_IF_ERROR(log_.Sync());
   // Every waiter's index is committed by now, so one sync that starts after this covers them all.
   if (std::exchange(sync_wanted_, false)) log_.RequestSync();
@@ -206,7 +227,7 @@ Status CommitPipeline::Commit() {
 }
 
 Status CommitPipeline::Sync() {
-  sync_owed_ = !txn_.empty();
+  sync_owed_ = has_uncommitted();
   return log_.Sync();
 }
 

@@ -7,8 +7,8 @@
 // A reply that was sent therefore survives a crash of the process. One that must also survive a loss of power
 // is put into the outbox by a WhenDurable call.
 //
-// With a replicated log, a round ends while its batch is in flight. Later rounds read through that batch and
-// build the next; their output waits for both.
+// With a replicated log, and with a local one under load, a round ends while its batch is in flight. Later
+// rounds read through that batch and build the next; their output waits for both.
 //
 // Thread-safety: core thread only, except StopWaking(), committed_index() and durable_index().
 #pragma once
@@ -62,6 +62,7 @@ class CommitPipeline final : public BatchWriter {
   // `slice_chunks`: for LogCommand.slice_chunks.
   void Start(uint32_t slice_chunks);
   void TailRecovered() { log_.TailRecovered(&txn_); }
+  void OverlapLocalWrites(bool overlap) { overlap_local_ = overlap; }
 
   const MetaReader& reader() const override { return txn_; }
   void Write(const std::function<void(MetaTxn*)>& write) override { write(&txn_); }
@@ -114,8 +115,10 @@ class CommitPipeline final : public BatchWriter {
   void KeepLeading() const { (void)log_.ConfirmLeadership(); }
   // Commits unless the term has failed, then releases those answers. An error ends the term.
   Status EndRound();
-  // Of the open batch. When held answers are released, true only if the log is full.
-  bool has_uncommitted() const { return !txn_.empty(); }
+  // Unlike a replicated batch, it will not be durable yet when later output is released.
+  bool local_write_in_flight() const { return in_flight_index_ && !log_.replicated(); }
+  // When held answers are released, true only if the log is full.
+  bool has_uncommitted() const { return !txn_.empty() || local_write_in_flight(); }
 
   // Runs `call` once `log_index` is on disk, and asks for the log to be synced right after this round's
   // commit.
@@ -147,6 +150,8 @@ class CommitPipeline final : public BatchWriter {
   void FillIn(proto::LogCommand& command) const;
   // Sends the open batch if the log can take it without waiting.
   void TakeOff();
+  // Makes a batch that a full disk refused, and its output, part of the open batch again.
+  void TakeBack();
   Status CommitOrOverlap();
 
   MetadataLog& log_;
@@ -161,6 +166,10 @@ class CommitPipeline final : public BatchWriter {
   uint64_t log_index_ = 0;
   const std::shared_ptr<Waker> waker_ = std::make_shared<Waker>();
   std::optional<uint64_t> in_flight_index_;
+  int64_t took_off_ns_ = 0;
+  bool sync_on_landing_ = false;  // sync_wanted_ of the batch in flight
+  bool overlap_local_ = false;
+  bool log_full_ = false;
   Status failed_;
   std::vector<std::function<void(const Status&)>> answers_;
   std::multimap<uint64_t, std::function<void()>> when_durable_;

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -32,12 +33,16 @@ class LocalLog final : public MetadataLog {
     bool sync_always = false;  // every Append waits for the disk
     std::string boot_id;       // empty: unknown, so every unclean stop counts as a loss of power
   };
+  // Starts `write` on another thread, and returns a function that waits for its end.
+  using Writer = std::function<std::function<void()>(std::function<void()> write)>;
 
   // `store` must be initialized or empty, and outlive the log.
   LocalLog(MetaStore* store, Options options) : store_(*store), options_(std::move(options)) {}
 
   const MetaStore& store() const override { return store_; }
   Status Append(MetaTxn* batch, uint64_t last_index) override;
+  bool BeginAppend(const MetaTxn& batch, const std::function<void()>& decided) override;
+  bool AppendIsDecided() const override;
   Status Sync() override;
   void RequestSync() override;
   uint64_t committed_index() const override { return committed_index_.load(std::memory_order_acquire); }
@@ -49,15 +54,25 @@ class LocalLog final : public MetadataLog {
 
   // Sets what RequestSync calls when there is something to sync.
   void SetSyncRequest(std::function<void()> request) { request_sync_ = std::move(request); }
+  // Enables BeginAppend. The writer must be idle at Close and at the start of a term.
+  void SetWriter(Writer writer) { writer_ = std::move(writer); }
   // Reports a sync of the store that did not go through Sync.
   void PublishDurable(uint64_t log_index);
   // After the last round: records a clean stop and syncs.
   Status Close();
 
  private:
+  struct Flight;
+
+  // On the core thread or the writer's.
+  Status Write(MetaTxn* batch);
+
   MetaStore& store_;
   const Options options_;
   std::function<void()> request_sync_;
+  Writer writer_;
+  std::shared_ptr<Flight> flight_;
+  std::function<void()> await_flight_;
   bool tail_may_be_missing_ = true;
   std::atomic<uint64_t> committed_index_{0};
   std::atomic<uint64_t> durable_index_{0};

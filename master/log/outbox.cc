@@ -1,5 +1,8 @@
 #include "master/log/outbox.h"
 
+#include <algorithm>
+#include <iterator>
+
 namespace cairn::master {
 
 void Outbox::ToSessionEarly(std::shared_ptr<SessionChannel> channel, proto::MasterMessage message) {
@@ -27,6 +30,12 @@ void Outbox::Output::DiscardMessages() {
   to_sessions.clear();
   to_servers.clear();
   if (std::exchange(indexed_, 0) != 0) channels_.clear();
+}
+
+void Outbox::Output::Append(Output later) {
+  std::ranges::move(later.to_sessions, std::back_inserter(to_sessions));
+  std::ranges::move(later.to_servers, std::back_inserter(to_servers));
+  std::ranges::move(later.calls, std::back_inserter(calls));
 }
 
 void Outbox::Output::Release(uint64_t durable_index) {

@@ -39,6 +39,7 @@ class Outbox {
    public:
     bool Holds(const SessionChannel* channel);
     void Release(uint64_t durable_index);
+    void Append(Output later);
 
     std::vector<std::pair<std::shared_ptr<SessionChannel>, proto::MasterMessage>> to_sessions;
     std::vector<std::pair<std::shared_ptr<ServerChannel>, proto::MasterToChunkserver>> to_servers;

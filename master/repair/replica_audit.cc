@@ -559,7 +559,8 @@ void ReplicaAudit::SettleCopy(const Later& copy) {
     return;
   }
   // A delete that is not on disk yet could come back, and so could the record with what clients still have of the log.
-  const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.log.tail_may_be_missing();
+  const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.pipeline.local_write_in_flight() ||
+                          deps_.log.tail_may_be_missing();
   if (may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept)) return Postpone(copy.server, copy.info, 0, copy.discarded);
   if (SlotMayAdopt(deps_.meta, chunk, copy.info.lineage.inode, copy.info.lineage.index))
     return Postpone(copy.server, copy.info, kSurplusFirstNanos);

@@ -15,9 +15,10 @@ constexpr int kProbeFailuresInARow = 3;
 
 }  // namespace
 
-AddressProber::AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid cluster, int64_t period_ms,
-                             std::shared_ptr<net::LinkSecurity> security)
+AddressProber::AddressProber(net::EventLoop* loop, SocketThread* sockets, ServerRegistry* servers,
+                             Uuid cluster, int64_t period_ms, std::shared_ptr<net::LinkSecurity> security)
     : loop_(loop),
+      sockets_(sockets),
       servers_(servers),
       period_ns_(period_ms * kNanosPerMilli),
       client_(loop, {.cluster = cluster,
@@ -26,7 +27,7 @@ AddressProber::AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid
                      .backoff_max_ms = 100,
                      .socket_buffer_bytes = 0,
                      .security = std::move(security)}) {
-  loop_->Post([this] { Tick(); });
+  loop_->Post([this] { sockets_->WithCore([this] { Tick(); }); });
 }
 
 void AddressProber::Tick() {
@@ -37,12 +38,14 @@ void AddressProber::Tick() {
     if (target.registered_ns != server.registered_ns) target = {.registered_ns = server.registered_ns};
     if (now_ns < target.next_ns) continue;
     target.probing = true;
-    client_.Call({id, server.address}, wire::MessageType::kQuery,
-                 net::SharedBytes::Own(wire::Encode(wire::QueryRequest())), {}, now_ns + kProbeTimeoutNanos,
-                 [this, probed = id](const Status& status, std::span<const std::byte>,
-                                     const net::SharedBytes&) { OnResult(probed, status); });
+    client_.Call(
+        {id, server.address}, wire::MessageType::kQuery,
+        net::SharedBytes::Own(wire::Encode(wire::QueryRequest())), {}, now_ns + kProbeTimeoutNanos,
+        [this, probed = id](const Status& status, std::span<const std::byte>, const net::SharedBytes&) {
+          sockets_->WithCore([this, probed, status] { OnResult(probed, status); });
+        });
   }
-  loop_->AddTimer(now_ns + kProbeTickNanos, [this] { Tick(); });
+  loop_->AddTimer(now_ns + kProbeTickNanos, [this] { sockets_->WithCore([this] { Tick(); }); });
 }
 
 void AddressProber::OnResult(ServerId id, const Status& status) {

@@ -12,14 +12,15 @@
 
 #include "common/net/data_client.h"
 #include "master/servers/server_registry.h"
+#include "master/service/socket_thread.h"
 
 namespace cairn::master {
 
 class AddressProber {
  public:
   // Sets ServerInfo::reached and ServerInfo::unreachable from now on.
-  AddressProber(net::EventLoop* loop, ServerRegistry* servers, Uuid cluster, int64_t period_ms,
-                std::shared_ptr<net::LinkSecurity> security);
+  AddressProber(net::EventLoop* loop, SocketThread* sockets, ServerRegistry* servers, Uuid cluster,
+                int64_t period_ms, std::shared_ptr<net::LinkSecurity> security);
 
  private:
   struct Target {
@@ -33,6 +34,7 @@ class AddressProber {
   void OnResult(ServerId id, const Status& status);
 
   net::EventLoop* const loop_;
+  SocketThread* const sockets_;
   ServerRegistry* const servers_;
   const int64_t period_ns_;
   std::map<ServerId, Target> targets_;

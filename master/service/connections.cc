@@ -35,7 +35,7 @@ std::shared_ptr<net::UnfinishedBudget> SessionConnections::BudgetOf(const std::s
 void SessionConnections::Serve(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
   auto budget = BudgetOf(net::HostOf(peer));
   connections_.push_back(
-      ServeFrames(inbox_, loop_, pool_, std::move(stream), std::move(peer), std::move(slot), std::move(budget)));
+      ServeFrames(core_, loop_, pool_, std::move(stream), std::move(peer), std::move(slot), std::move(budget)));
 }
 
 void SessionConnections::StartSweep() {

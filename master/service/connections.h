@@ -1,6 +1,6 @@
 // What the master's port has open, with the bounds that keep one misbehaving machine from others' places and memory.
 //
-// Thread-safety: SessionConnections on the core's thread, GrpcConnections on the port's.
+// Thread-safety: SessionConnections on the core's loop, GrpcConnections on the port's.
 #pragma once
 
 #include <sys/types.h>
@@ -16,7 +16,7 @@
 #include "common/net/event_loop.h"
 #include "common/net/slow_readers.h"
 #include "common/net/socket.h"
-#include "master/runtime/event_queue.h"
+#include "master/service/frame_service.h"
 
 namespace cairn::master {
 
@@ -25,7 +25,7 @@ namespace cairn::master {
 class SessionConnections {
  public:
   // Everything outlives it.
-  SessionConnections(EventQueue* inbox, net::EventLoop* loop, net::BufferPool* pool) : inbox_(inbox), loop_(loop), pool_(pool) {}
+  SessionConnections(CoreLink core, net::EventLoop* loop, net::BufferPool* pool) : core_(core), loop_(loop), pool_(pool) {}
   void Serve(std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot);
   void StartSweep();
   void StopSweep();
@@ -35,7 +35,7 @@ class SessionConnections {
   void Sweep();
   std::shared_ptr<net::UnfinishedBudget> BudgetOf(const std::string& host);
 
-  EventQueue* const inbox_;
+  const CoreLink core_;
   net::EventLoop* const loop_;
   net::BufferPool* const pool_;
   net::EventLoop::TimerId timer_ = 0;

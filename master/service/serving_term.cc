@@ -2,10 +2,12 @@
 
 #include <grpcpp/impl/service_type.h>
 
+#include <algorithm>
 #include <chrono>
 #include <future>
 #include <utility>
 
+#include "common/cpu_limit.h"
 #include "master/leader/components.h"
 #include "master/service/admin_wiring.h"
 #include "master/service/master_context.h"
@@ -15,6 +17,8 @@ namespace {
 
 constexpr size_t kIdleReceiveBytes = size_t{16} << 20;
 constexpr int64_t kTermTickNanos = 50 * kNanosPerMilli;
+// Then the core thread reads the sockets once itself, so a starved socket thread makes no peer look silent.
+constexpr std::chrono::milliseconds kLongestApart(50);
 constexpr std::chrono::milliseconds kLastAnswers(300);
 constexpr std::chrono::milliseconds kCommitPoll(20);
 constexpr std::chrono::seconds kLastTimes(2);
@@ -45,8 +49,9 @@ ServingTerm::ServingTerm(MasterContext& context, MetadataLog& log, MetaStore& st
       calls_(log),
       pool_(kIdleReceiveBytes),
       core_("core", &context.clock),
+      sockets_(core_.loop()),
       leader_(std::make_unique<Leader>(context.options.core, &log, &context.clock)),
-      connections_(&leader_->inbox(), core_.loop(), &pool_) {}
+      connections_({&leader_->inbox(), &sockets_, &load_}, core_.loop(), &pool_) {}
 
 ServingTerm::~ServingTerm() { Stop(); }
 
@@ -63,8 +68,8 @@ Status ServingTerm::Start(const proto::MasterDirectory& directory) {
   admin_ = MakeAdminService(AdminRoutesOf(parts, store_), MetadataCheckDepsOf(parts, store_), calls_);
   parts.inbox.SetWaker([this] { WakeCore(); });
   if (const int64_t period_ms = context_.options.address_probe_ms; period_ms > 0)
-    prober_ = std::make_unique<AddressProber>(core_.loop(), &parts.servers, store_.cluster(), period_ms,
-                                              context_.authority);
+    prober_ = std::make_unique<AddressProber>(core_.loop(), &sockets_, &parts.servers, store_.cluster(),
+                                              period_ms, context_.authority);
   status_metrics_ = std::make_unique<StatusMetrics>(context_.registry, &parts.inbox, &parts.status_admin);
   core_.loop()->Post([this] { connections_.StartSweep(); });
   WakeCore();
@@ -86,19 +91,25 @@ void ServingTerm::CollectTimes() {
 void ServingTerm::Stop() {
   if (calls_.term_ended()) return;
   if (!over_) calls_.AwaitNone(kLastAnswers);
-  // Peers see at once that this leader is gone, instead of waiting for their next renewal.
-  core_.loop()->Post([this] {
-    if (!over_.exchange(true) && admin_ != nullptr && log_.replicated()) {
-      if (const Status finished = leader_->Finish(); !finished.ok()) hooks_.failed(finished);
-      core_.loop()->RunSends();
-    }
-    connections_.StopSweep();
-    connections_.CloseAll({StatusCode::kUnavailable, "the master stops serving"});
-  });
+  core_.loop()->Post([this] { sockets_.WithCore([this] { EndServing(); }); });
   core_.Stop();
   leader_->parts().pipeline.StopWaking();
   calls_.EndTerm();
   leader_->inbox().Close();
+}
+
+void ServingTerm::EndServing() {
+  if (!over_.exchange(true) && admin_ != nullptr) {
+    CommitPipeline& pipeline = leader_->parts().pipeline;
+    Status finished;
+    if (log_.replicated()) finished = leader_->Finish();
+    if (pipeline.local_write_in_flight()) finished = pipeline.Commit();
+    if (!finished.ok()) hooks_.failed(finished);
+    sockets_.Flush();
+  }
+  connections_.StopSweep();
+  // Peers see at once that this leader is gone, instead of waiting for their next renewal.
+  connections_.CloseAll({StatusCode::kUnavailable, "the master stops serving"});
 }
 
 HistoryGate::State ServingTerm::history() const { return leader_->parts().gate.state(); }
@@ -141,9 +152,43 @@ void ServingTerm::WakeCore() {
   net::EventLoop* loop = core_.loop();
   // After everything that arrived in this turn of the loop, so that it shares one commit.
   if (loop->InLoopThread()) {
-    loop->Defer([this] { Round(); });
+    loop->Defer([this] { OnRoundDue(); });
+  } else if (sockets_.active()) {
+    WakeRoundsApart();  // if that comes too late, a round follows the core's return to the loop anyway
   } else {
-    loop->Post([this, loop] { loop->Defer([this] { Round(); }); });
+    loop->Post([this, loop] { loop->Defer([this] { OnRoundDue(); }); });
+  }
+}
+
+void ServingTerm::WakeRoundsApart() {
+  {
+    const MutexLock lock(apart_mu_);
+  }
+  apart_wake_.NotifyOne();
+}
+
+void ServingTerm::OnRoundDue() {
+  if (sockets_.active()) return WakeRoundsApart();
+  if (over_) return;
+  net::EventLoop* loop = core_.loop();
+  loop->CancelTimer(next_round_);
+  const bool apart = load_.Loaded(context_.clock.NowNanos()) && UsableCores() > 1 &&
+                     sockets_.TakeOver([this] { RunRoundsApart(); }, [this] { OnRoundDue(); });
+  leader_->parts().pipeline.OverlapLocalWrites(apart);
+  if (apart) return;
+  Round();
+  if (!over_) next_round_ = loop->AddTimer(leader_->NextWakeup(), [this] { OnRoundDue(); });
+}
+
+void ServingTerm::RunRoundsApart() {
+  const auto end = std::chrono::steady_clock::now() + kLongestApart;
+  while (!over_ && std::chrono::steady_clock::now() < end) {
+    Round();
+    if (over_) return;
+    const auto wait = std::min(std::chrono::nanoseconds(leader_->NextWakeup() - context_.clock.NowNanos()),
+                               end - std::chrono::steady_clock::now());
+    const MutexLock lock(apart_mu_);
+    if (!round_due_ && wait.count() > 0) apart_wake_.WaitFor(apart_mu_, wait);
   }
 }
 
@@ -154,15 +199,12 @@ void ServingTerm::PublishLimits() {
 
 void ServingTerm::Round() {
   round_due_ = false;
-  if (over_) return;
-  net::EventLoop* loop = core_.loop();
   Status status = leader_->RunOnce(0);
-  if (const int64_t now_ns = leader_->parts().time.now(); status.ok() && hooks_.tick) {
-    loop->RunSends();  // the tick and the next round may wait for etcd
-    if (now_ns >= next_tick_ns_) {
-      next_tick_ns_ = now_ns + kTermTickNanos;
-      status = hooks_.tick(*leader_);
-    }
+  sockets_.Flush();  // the tick and the next round may wait for etcd
+  if (const int64_t now_ns = leader_->parts().time.now();
+      status.ok() && hooks_.tick && now_ns >= next_tick_ns_) {
+    next_tick_ns_ = now_ns + kTermTickNanos;
+    status = hooks_.tick(*leader_);
   }
   if (!status.ok()) {
     over_ = true;
@@ -170,8 +212,6 @@ void ServingTerm::Round() {
   }
   leader_->parts().metrics.RoundEnded(leader_->parts().time.now());
   PublishLimits();
-  loop->CancelTimer(next_round_);
-  next_round_ = loop->AddTimer(leader_->NextWakeup(), [this] { Round(); });
 }
 
 }  // namespace cairn::master

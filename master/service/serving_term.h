@@ -1,6 +1,6 @@
 // One term of leadership as the network sees it: a Leader, its core thread, the connections of its peers and
-// its administration service. The core thread also serves the peers' sockets, so a request is received,
-// carried out and answered without changing threads.
+// its administration service. The core thread also serves the peers' sockets, so a lone request is
+// received, carried out and answered without changing threads. Under load it only runs rounds.
 //
 //   Start -> ... -> Stop (quick; no output and no write to the log after it) -> the destructor (may be slow)
 //
@@ -13,6 +13,7 @@
 #include <memory>
 #include <string>
 
+#include "common/mutex.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
 #include "common/net/socket.h"
@@ -20,8 +21,10 @@
 #include "master/recovery/history_gate.h"
 #include "master/service/address_prober.h"
 #include "master/service/connections.h"
+#include "master/service/load_gauge.h"
 #include "master/service/open_calls.h"
 #include "master/service/services.h"
+#include "master/service/socket_thread.h"
 #include "master/service/status_metrics.h"
 
 namespace cairn::master {
@@ -72,7 +75,13 @@ class ServingTerm {
 
  private:
   void WakeCore();
+  // On the loop: has a round run, here or apart from it.
+  void OnRoundDue();
+  // While the socket thread runs the loop.
+  void RunRoundsApart();
+  void WakeRoundsApart() CAIRN_EXCLUDES(apart_mu_);
   void Round();
+  void EndServing();
   void PublishLimits();
 
   MasterContext& context_;
@@ -85,10 +94,14 @@ class ServingTerm {
   std::atomic<size_t> max_sessions_{0};
   std::atomic<size_t> max_sessions_per_host_{0};
   OpenCalls calls_;
+  Mutex apart_mu_;  // orders the wait for round_due_ with its notification
+  CondVar apart_wake_;
+  LoadGauge load_;  // on the loop
 
   // Destroyed from the bottom up.
   net::BufferPool pool_;
   net::EventLoopThread core_;
+  SocketThread sockets_;
   const std::unique_ptr<Leader> leader_;
   SessionConnections connections_;
   std::unique_ptr<AddressProber> prober_;

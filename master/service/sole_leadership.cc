@@ -1,8 +1,10 @@
 // A single master: one term over the local log, for the life of the process.
+#include <future>
 #include <utility>
 
 #include "common/features.h"
 #include "common/log.h"
+#include "common/worker_pool.h"
 #include "master/health/master_findings.h"
 #include "master/log/local_log.h"
 #include "master/log/log_syncer.h"
@@ -31,6 +33,7 @@ class SoleLeadership final : public Leadership {
     syncer_ = std::make_unique<LogSyncer>(&log_, context_.options.core.metadata_sync_ms,
                                           [this](const Status& status) { OnSynced(status); });
     log_.SetSyncRequest([this] { syncer_->Request(); });
+    log_.SetWriter(std::bind_front(&SoleLeadership::StartWrite, this));
     CAIRN_RETURN_IF_ERROR(term_->Start({}));
     context_.store.Publish(store_.get());
     context_.term.Publish(term_.get());
@@ -53,6 +56,7 @@ class SoleLeadership final : public Leadership {
     backups_.reset();
     const auto returned = context_.term.Withdraw();
     term_->Stop();
+    writer_.Stop();
     returned.wait();
     syncer_.reset();
     term_.reset();
@@ -105,6 +109,13 @@ class SoleLeadership final : public Leadership {
             "this cluster has a single master and no standby; several masters need `cairn-master --etcd`"};
   }
 
+  std::function<void()> StartWrite(std::function<void()> write) {
+    const auto task = std::make_shared<std::packaged_task<void()>>(std::move(write));
+    auto done = task->get_future().share();
+    if (!writer_.TrySubmit([task] { (*task)(); })) (*task)();
+    return [done = std::move(done)] { done.get(); };
+  }
+
   void OnSynced(const Status& status) {
     if (!status.ok()) {
       term_->Halt();
@@ -120,6 +131,7 @@ class SoleLeadership final : public Leadership {
   HostWatch host_{context_};
   std::unique_ptr<DigestingStore> store_;
   LocalLog log_;
+  WorkerPool writer_{"store", 1, 1};
   std::unique_ptr<ServingTerm> term_;
   std::unique_ptr<LogSyncer> syncer_;
   std::unique_ptr<BackupSchedule> backups_;

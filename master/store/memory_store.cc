@@ -14,9 +14,10 @@ namespace {
 using Keys = std::map<std::string, std::string, std::less<>>;
 struct Data {
   std::array<Keys, kFamilyCount> families;
+  uint64_t commits = 0;
 };
 
-// Walks the map itself: of Latest() only the committing thread may iterate, which commits nothing meanwhile.
+// Walks a map that does not change.
 class LiveIterator final : public MetaIterator {
  public:
   LiveIterator(Keys::const_iterator it, Keys::const_iterator end) : it_(it), end_(end) {}
@@ -42,6 +43,40 @@ std::optional<std::string> GetKey(const Keys& keys, std::string_view key) {
   return it->second;
 }
 
+// Another thread may commit between two steps.
+class LatestIterator final : public MetaIterator {
+ public:
+  // The caller holds `mu`.
+  LatestIterator(const Data* data, std::shared_mutex* mu, Family family, std::string_view lower, std::string_view upper)
+      : data_(data), mu_(mu), keys_(data->families[static_cast<size_t>(family)]), upper_(upper) {
+    MoveTo(keys_.lower_bound(lower));
+  }
+  bool Valid() const override { return valid_; }
+  void Next() override {
+    std::shared_lock lock(*mu_);
+    MoveTo(commits_ == data_->commits ? std::next(it_) : keys_.upper_bound(entry_.first));
+  }
+  std::string_view key() const override { return entry_.first; }
+  std::string_view value() const override { return entry_.second; }
+
+ private:
+  void MoveTo(Keys::const_iterator it) {
+    it_ = it;
+    commits_ = data_->commits;
+    valid_ = it != keys_.end() && (upper_.empty() || it->first < upper_);
+    if (valid_) entry_ = *it;
+  }
+
+  const Data* const data_;
+  std::shared_mutex* const mu_;
+  const Keys& keys_;
+  const std::string upper_;
+  Keys::const_iterator it_;
+  uint64_t commits_ = 0;
+  bool valid_ = false;
+  std::pair<std::string, std::string> entry_;
+};
+
 class LatestReader final : public MetaReader {
  public:
   LatestReader(const Data* data, std::shared_mutex* mu) : data_(data), mu_(mu) {}
@@ -52,7 +87,7 @@ class LatestReader final : public MetaReader {
   std::unique_ptr<MetaIterator> Scan(Family family, std::string_view lower,
                                      std::string_view upper) const override {
     std::shared_lock lock(*mu_);
-    return ScanKeys(data_->families[static_cast<size_t>(family)], lower, upper);
+    return std::make_unique<LatestIterator>(data_, mu_, family, lower, upper);
   }
   Status status() const override { return Status::Ok(); }
 
@@ -100,6 +135,7 @@ class MemoryStore final : public MetaStore {
         }
       }
     }
+    ++data_.commits;
     txn->Committed();
     return Status::Ok();
   }

@@ -238,6 +238,18 @@ Status MetaTxn::CommitAside(const std::function<Status()>& commit) {
   return status;
 }
 
+void MetaTxn::TakeBack() {
+  CAIRN_CHECK(savepoints_.empty(), "a batch is taken back inside a savepoint");
+  Batch earlier = std::exchange(aside_, {});
+  for (size_t i = 0; i < kFamilyCount; ++i) {
+    changes_[i].merge(earlier.changes[i]);  // leaves the keys that were changed again
+    earlier.count -= earlier.changes[i].size();
+    for (const auto& [key, value] : earlier.changes[i]) earlier.bytes -= key.size() + BytesOf(value);
+  }
+  change_count_ += earlier.count;
+  change_bytes_ += earlier.bytes;
+}
+
 void MetaTxn::Delete(Family family, std::string_view key) { Change(family, key, std::nullopt); }
 
 void MetaTxn::Change(Family family, std::string_view key, std::optional<std::string> value) {

@@ -72,6 +72,8 @@ class MetaTxn final : public MetaReader {
   // `commit` with just those as its changes; what was changed since is back afterwards. Precondition: no savepoint.
   void SetAside();
   Status CommitAside(const std::function<Status()>& commit);
+  // Undoes SetAside: both sets of changes are one again.
+  void TakeBack();
   // Grows with every Get or Scan that may have seen a change which is not committed.
   uint64_t uncommitted_reads() const { return uncommitted_reads_; }
   // Grows with every key that is read, scanned or changed, also if that is rolled back.

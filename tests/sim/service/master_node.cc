@@ -82,6 +82,7 @@ void MasterNode::Boot() {
   options.boot_id = std::to_string(boot_);
   core_ = std::make_unique<TestMaster>(options, &store_, clock_);
   core_->log().SetSyncRequest([this] { StartSync(); });
+  core_->log().SetWriter(std::bind_front(&MasterNode::StartWrite, this));
   if (!core_->Start().ok()) return world_.Fail("the master did not start");
   round_due_ = syncing_ = sync_again_ = false;
   TickForever(world_.Incarnation(kMaster));
@@ -137,6 +138,8 @@ void MasterNode::Post(std::function<void(TestMaster&)> call) {
 
 void MasterNode::Round() {
   round_due_ = false;
+  core_->parts().pipeline.OverlapLocalWrites(world_.now() / 700 % 2 == 1);  // as if load came and went
+  if (!core_->log().AppendIsDecided()) world_.Mark("a round ran beside a write of the master's store");
   const Status status = core_->RunOnce(0);
   if (!status.ok()) world_.Fail("the master's core stopped: " + status.ToString());
   if (core_->committed_index() > core_->durable_index()) StartSync();
@@ -145,6 +148,18 @@ void MasterNode::Round() {
 void MasterNode::TickForever(uint64_t incarnation) {
   if (core_->NextWakeup() <= clock_->NowNanos() || !core_->inbox().empty()) Round();
   world_.AfterOn(kMaster, 20, [this, incarnation] { TickForever(incarnation); });
+}
+
+// Rounds, syncs and crashes can come before the write, and between it and the round that learns of it.
+std::function<void()> MasterNode::StartWrite(std::function<void()> write) {
+  const auto finish = [pending = std::make_shared<std::function<void()>>(std::move(write))] {
+    if (*pending) std::exchange(*pending, nullptr)();
+  };
+  world_.AfterOn(kMaster, static_cast<int64_t>(world_.Random(world_.Chance(20) ? 40 : 3)), [this, finish] {
+    finish();
+    world_.AfterOn(kMaster, static_cast<int64_t>(world_.Random(2)), [this] { Round(); });
+  });
+  return finish;
 }
 
 // Soon if somebody waits, at the latest after 50 ms; one at a time.

@@ -96,6 +96,7 @@ class MasterNode final : public Masters {
   void Round();
   void TickForever(uint64_t incarnation);
   void StartSync();
+  std::function<void()> StartWrite(std::function<void()> write);
 
   World& world_;
   const Clock* const clock_;
