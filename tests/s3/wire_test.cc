@@ -38,11 +38,12 @@ Result<std::string> Decode(std::string_view request, size_t piece_bytes) {
 
 TEST(S3Wire, LongBodiesHashAlikeWithAndWithoutAThread) {
   std::string body;
-  while (body.size() < 3'000'000) body += std::to_string(body.size());
+  while (body.size() < 4'000'000) body += std::to_string(body.size());
   std::vector<Digest> digests;
   while (digests.size() < 18) digests.emplace_back(proto::CHECKSUM_MD5);  // more than there are threads
   for (size_t at = 0, length = 1; at < body.size(); at += length, length += length / 4 + 1) {
-    if (at > 2'000'000) digests.erase(digests.begin());  // abandoned; another takes its thread
+    // The first is abandoned, and another takes its thread.
+    if (at > 1'500'000 && digests.size() == 18) digests.erase(digests.begin());
     for (Digest& digest : digests) digest.Add(std::string_view(body).substr(at, length));
   }
   const std::string expected = Hex(DigestOf(proto::CHECKSUM_MD5, body));
