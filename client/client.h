@@ -42,8 +42,7 @@ struct ClientOptions {
   uint64_t window_bytes = 8ull << 20;           // in flight per file
   uint64_t read_ahead_bytes = 8ull << 20;       // per sequential stream
   uint64_t cache_bytes = 64ull << 20;           // read ahead; half as much again for the ends of files written a moment ago
-  // Cached inodes. Below what the master lets a session have (master/runtime/options.h): the coldest are given back 256 at a time, beyond
-  // that bound the master would ask for one with every new one.
+  // Cached inodes. Those outside snapshots also stay below what the master lets a session have (master/runtime/options.h).
   size_t max_leases = 90'000;
   int64_t request_timeout_ms = 30'000;          // for the master to answer before an operation fails
   int64_t write_timeout_ms = 10'000;            // below the write quorum before an error (EIO)
@@ -103,6 +102,11 @@ class CacheListener {
   virtual bool KeepRemoved(const Attributes&, const std::string& /*link_target*/) { return false; }
   // Whether a program works in the directory. Asked only of those that S3 would remove with their last object.
   virtual bool InUse(InodeId) { return false; }
+  // A closed file's lease goes for lack of room. True: its pages stay, and KeptPages returns `version`, which is not 0, until
+  // ClearKeptPages or until the listener has dropped the whole inode. False if it has another version already. None of the three blocks.
+  virtual bool KeepPages(InodeId, uint64_t /*version*/) { return false; }
+  virtual uint64_t KeptPages(InodeId) { return 0; }
+  virtual void ClearKeptPages(InodeId) {}
 };
 
 struct Created {

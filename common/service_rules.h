@@ -20,6 +20,8 @@ enum class ServiceRule : uint8_t {
   kRecallDropsCache,       // what was cached under a lease goes with it (lease_cache.cc)
   kReturnedStaysReturned,  // a lease that was given back does not come to life with a late reply (lease_cache.cc)
   kForgetfulMasterEndsReads,  // a master that forgot what it had answered ends what was cached (lease_cache.cc, session_messages.cc)
+  kCoveredEndsWithCover,   // what is cached of a snapshot goes with the lease on its root (lease_cache.cc)
+  kKeptPagesAreChecked,    // pages that outlived their lease are used only if the file is unchanged (lease_cache.cc)
   // Master: to whom leases are given, and when.
   kRecallBeforeGrant,   // nobody gets what others hold before they gave it back (core_effects.cc)
   kKeptIsHeld,          // who goes on reading under a lease that it lowered is on record with it (session_messages.cc)
@@ -62,6 +64,7 @@ enum class ServiceRule : uint8_t {
   // Writers.
   kWriterKeepsToItsEpochs,  // a writer whose lease was revoked cannot use a later writer's epoch (layout_cache.cc, read_op.cc)
   kStalledRelayIsReplaced,  // payloads go another way when their relay makes no progress (relay_sender.cc)
+  kFailedLaneIsReplaced,    // the ordered connection takes over from a lane that stalls or breaks (lanes.cc)
   kRecordIsSoughtFirst,     // a record with an unknown outcome is sent again only if the file lacks it (record_appender.cc)
   kTrimmedIsUndecided,      // nor is it sent again if its place was trimmed meanwhile (record_appender.cc)
   kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)

@@ -51,6 +51,10 @@ class KernelCache final : public client::CacheListener {
     return true;
   }
 
+  bool KeepPages(InodeId inode, uint64_t version) override { return counts_.KeepPages(inode, version); }
+  uint64_t KeptPages(InodeId inode) override { return counts_.KeptPages(inode); }
+  void ClearKeptPages(InodeId inode) override { counts_.ClearKeptPages(inode); }
+
   LookupCounts& counts() { return counts_; }
   DirectoryUsers& users() { return users_; }
   PathCache& paths() { return paths_; }

@@ -87,6 +87,40 @@ std::optional<KeptInode> LookupCounts::Kept(InodeId inode) const {
   return *it->second.kept;
 }
 
+bool LookupCounts::KeepPages(InodeId inode, uint64_t version) {
+  Shard& shard = shards_[IndexOf(inode)];
+  const std::lock_guard lock(shard.mu);
+  const auto it = shard.counts.find(inode);
+  if (it == shard.counts.end() || !keeps_pages_) return false;
+  if (it->second.kept_pages == 0) it->second.kept_pages = version;
+  return it->second.kept_pages == version;
+}
+
+uint64_t LookupCounts::KeptPages(InodeId inode) const {
+  const Shard& shard = shards_[IndexOf(inode)];
+  const std::lock_guard lock(shard.mu);
+  const auto it = shard.counts.find(inode);
+  return it == shard.counts.end() ? 0 : it->second.kept_pages;
+}
+
+void LookupCounts::ClearKeptPages(InodeId inode) {
+  Shard& shard = shards_[IndexOf(inode)];
+  const std::lock_guard lock(shard.mu);
+  if (const auto it = shard.counts.find(inode); it != shard.counts.end()) it->second.kept_pages = 0;
+}
+
+std::vector<InodeId> LookupCounts::StopKeepingPages() {
+  keeps_pages_ = false;
+  std::vector<InodeId> inodes;
+  for (const Shard& shard : shards_) {
+    const std::lock_guard lock(shard.mu);
+    for (const auto& [inode, told] : shard.counts) {
+      if (told.kept_pages != 0) inodes.push_back(inode);
+    }
+  }
+  return inodes;
+}
+
 size_t LookupCounts::size() const {
   size_t total = 0;
   for (const Shard& shard : shards_) {

@@ -4,12 +4,14 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <unordered_map>
+#include <vector>
 
 #include "common/ids.h"
 #include "fuse/kept_inode.h"
@@ -41,6 +43,14 @@ class LookupCounts {
   void KeepLinkTarget(InodeId inode, const std::string& target);
   std::optional<KeptInode> Kept(InodeId inode) const;
 
+  // The version of pages that rest on no lease (client::CacheListener::KeepPages).
+  bool KeepPages(InodeId inode, uint64_t version);
+  uint64_t KeptPages(InodeId inode) const;
+  void ClearKeptPages(InodeId inode);
+  // Returns the inodes that have such pages. KeepPages refuses until ResumeKeepingPages.
+  std::vector<InodeId> StopKeepingPages();
+  void ResumeKeepingPages() { keeps_pages_ = true; }
+
   // For a restart of the mount.
   void Export(proto::KernelHandover* record);
   void Import(const proto::KernelHandover& record);
@@ -50,6 +60,7 @@ class LookupCounts {
     uint64_t times = 0;
     std::chrono::steady_clock::time_point last;
     ShownPermissions shown;
+    uint64_t kept_pages = 0;
     std::unique_ptr<KeptInode> kept;
   };
   struct Shard {
@@ -63,6 +74,7 @@ class LookupCounts {
   void VisitShown(uint64_t node, const Visit& visit);
 
   std::array<Shard, kShards> shards_;
+  std::atomic<bool> keeps_pages_{true};
   ShownPermissions root_shown_;  // the root is never looked up; guarded by the mutex of its shard
 };
 

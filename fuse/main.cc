@@ -92,7 +92,9 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   gethostname(host, sizeof host - 1);
   options.name =
       flags.name.empty() ? fmt::format("{}:{}:mount:{}", host, getpid(), mount.mountpoint) : flags.name;
+  options.max_leases = 2'000'000;  // a data set in a snapshot
   client::FitToMemory(&options);
+  if (mount.max_leases != 0) options.max_leases = mount.max_leases;
   if (mount.dirty_limit_bytes != 0) options.dirty_limit_bytes = mount.dirty_limit_bytes;
   if (mount.cache_bytes != 0) options.cache_bytes = mount.cache_bytes;
   if (mount.read_ahead_bytes != 0) options.read_ahead_bytes = mount.read_ahead_bytes;

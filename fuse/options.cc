@@ -51,7 +51,7 @@ constexpr auto kSwitches =
                                      "compress", "nocompress", "append_guard", "noappend_guard", "rename_sync", "norename_sync", "remount"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
-     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity", "rack", "zone"});
+     "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity", "rack", "zone", "max_leases"});
 
 template <size_t N>
 bool Contains(const std::array<std::string_view, N>& list, std::string_view item) {
@@ -128,6 +128,7 @@ Status ParseAssignment(const std::string& key, const std::string& value, MountOp
   if (key == "uidmap") return options.ids.users.Add(key, value);
   if (key == "gidmap") return options.ids.groups.Add(key, value);
   if (key == "threads") return count(4, 16384, options.threads);
+  if (key == "max_leases") return count(16, 10'000'000, options.max_leases);
   if (key == "kernel_read_ahead_kib") {
     const QuantityOptions limits{.name = name, .bare_unit = 1024, .maximum = 1 << 30};
     CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, ParseSize(ExpandMultiplier(name, value, "KiB", warn), limits));
@@ -235,7 +236,8 @@ Status CheckRemountOption(const MountOptions& running, const std::string& word) 
   const auto fixed = [](const MountOptions& o) {
     return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.rack, o.zone, o.access_times, o.directory_access_times,
                       o.access_times_ms, o.ids.show_uid, o.ids.show_gid, o.hard, o.compress, o.append_guard, o.threads, o.read_ahead_kib,
-                      o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms, o.rename_sync);
+                      o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms, o.rename_sync,
+                      o.max_leases);
   };
   // mount(8) repeats the table of mounts, which shows relatime for strictatime too, and allow_other for allow_root.
   if (has(word) || word == "relatime" || (word == "allow_other" && has("allow_root"))) return Status::Ok();
@@ -283,6 +285,7 @@ const char* OptionHelp() {
   threads=N                  requests served at the same time (2048; no limit with hard)
   dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
   cache=SIZE, read_ahead=SIZE, kernel_read_ahead_kib=SIZE
+  max_leases=N               files and directories cached (one per 16 KiB of memory, up to 2,000,000)
   compress, nocompress       compress file data on the network, for slow links (nocompress)
   rack=NAME, zone=NAME       where this machine is; reads prefer chunkservers there
   append_guard, noappend_guard   ESTALE for a write that may be an unseen RWF_APPEND over another mount's data (noappend_guard)

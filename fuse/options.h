@@ -41,6 +41,7 @@ struct MountOptions {
   unsigned read_ahead_kib = 2048;  // the kernel's; 0: leave as it is
   uint64_t dirty_limit_bytes = 0;  // 0: the client's default
   uint64_t cache_bytes = 0;
+  uint32_t max_leases = 0;
   uint64_t read_ahead_bytes = 0;
   int64_t request_timeout_ms = 0;
   int64_t write_timeout_ms = 0;

@@ -110,6 +110,7 @@ void Restarter::Main(const std::stop_token& stop) {
     if (request.ok() && request->starts_with(kRestartVerb)) {
       wait_ms = 100;
       outcome = Restart(request->substr(kRestartVerb.size()), *asker, stop);
+      fs_.counts().ResumeKeepingPages();
       CAIRN_LOG(Warning, "not restarted: {}", EscapeLine(outcome.message()));
     } else if (request.ok()) {
       outcome = ServeRemount(*request, *asker, stop);
@@ -154,6 +155,9 @@ Status Restarter::Restart(const std::string& named, const net::Socket& asker, co
                                                                          stats.known_masters.end());
   record.set_rehearsal(true);
   CAIRN_RETURN_IF_ERROR(Rehearse(record));
+  // The successor may be of a release that trusts all pages.
+  for (const InodeId inode : fs_.counts().StopKeepingPages())
+    fs_.kernel_cache().DropPages(inode, 0, UINT64_MAX);
 
   record.clear_rehearsal();
   record.set_root(fs_.options().root.value());

@@ -111,7 +111,18 @@ void LeaseCache::DoubtLocked(const proto::Request& request, const proto::Reply& 
   }
 }
 
+void LeaseCache::GrantCoveredLocked(const proto::Lease& lease) {
+  const InodeId inode(lease.inode());
+  const Node* root = nodes_.Peek(InodeId(lease.covered_by()));
+  if (root == nullptr || root->recalled || root->lease.number != lease.number() || HeldLocked(inode) != nullptr) return;
+  Node& node = covered_.Put(inode, Node());
+  node.lease = {.kind = LeaseKind::kRead, .number = lease.number(), .tenure = next_tenure_++};
+  node.cover = InodeId(lease.covered_by());
+  ++covers_[node.cover];
+}
+
 void LeaseCache::GrantLocked(const proto::Lease& lease) {
+  if (lease.covered_by() != 0) return GrantCoveredLocked(lease);
   LeaseKind kind = LeaseKind::kNone;
   if (lease.mode() == proto::LEASE_WRITE) kind = LeaseKind::kWrite;
   if (lease.mode() == proto::LEASE_READ) kind = LeaseKind::kRead;
@@ -121,6 +132,10 @@ void LeaseCache::GrantLocked(const proto::Lease& lease) {
   const bool given_back = returned != nullptr && *returned >= lease.number();
   if (given_back && rules_.Hold(ServiceRule::kReturnedStaysReturned)) return;
   Node* held = HeldLocked(inode);
+  if (held != nullptr && held->cover) {
+    held = &nodes_.Put(inode, std::move(*held));
+    EraseCoveredLocked(inode, std::exchange(held->cover, {}));
+  }
   const bool fresh = held == nullptr;
   Node& node = fresh ? nodes_.Put(inode) : *held;
   if (fresh) node.lease.tenure = next_tenure_++;
@@ -312,21 +327,24 @@ void LeaseCache::ApplyListingLocked(const proto::ReadDirOp& op, const proto::Rea
 
 void LeaseCache::Export(proto::ClientHandover* record) {
   std::lock_guard lock(mu_);
-  for (const auto& [inode, node] : nodes_) {
+  const auto add = [record](InodeId inode, const Node& node) {
     proto::ClientHandover::CachedLease* cached = record->add_leases();
     proto::Lease* lease = cached->mutable_lease();
     lease->set_inode(inode.value());
     lease->set_mode(node.lease.kind == LeaseKind::kWrite ? proto::LEASE_WRITE : proto::LEASE_READ);
     lease->set_number(node.lease.number);
+    lease->set_covered_by(node.cover.value());
     if (node.credit_bytes) lease->set_credit_bytes(*node.credit_bytes);
     cached->set_doubtful(node.doubtful);
     cached->set_pages(node.may_have_pages);
     if (node.directory != nullptr) cached->set_names_until_ns(node.directory->kernel_until_ns);
-    if (!node.has_attr) continue;
+    if (!node.has_attr) return;
     *cached->mutable_attr() = ToProto(node.attr);
     cached->mutable_attr()->set_parent(node.parent.value());
     cached->mutable_attr()->set_has_xattrs(node.has_xattrs);
-  }
+  };
+  for (const auto& [inode, node] : nodes_) add(inode, node);
+  for (const auto& [inode, node] : covered_) add(inode, node);
 }
 
 void LeaseCache::Import(const proto::ClientHandover& record) {

@@ -1,9 +1,12 @@
 #include "client/cache/lease_cache.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "client/session/convert.h"
+#include "common/features.h"
+#include "common/snapshot_inodes.h"
 
 namespace cairn::client {
 namespace {
@@ -12,6 +15,9 @@ constexpr int64_t kContendedNanos = 10 * kNanosPerSecond;
 constexpr size_t kReturnedKept = 65'536;
 // Names are small beside leases. A directory that is made entry by entry is known whole until then; beyond, each new name costs a lookup.
 constexpr size_t kNamesPerLease = 9;
+constexpr size_t kNamesPerCovered = 3;  // its name, its entry in the listing, and an absent name
+// What a master allows that does not say so.
+constexpr size_t kUsualMasterLimit = 100'000;
 // Fetching ahead: the first time 256 entries on the second unknown name, later 1,024 for every 64 unknown
 // ones. An entry of a listing costs the master about a tenth of a request of its own.
 constexpr uint32_t kFirstAhead = 256;
@@ -25,13 +31,30 @@ LeaseCache::LeaseCache(size_t max_leases, const Clock* clock, std::function<int6
     : max_leases_(max_leases),
       clock_(clock),
       valid_until_ns_(std::move(valid_until_ns)),
-      rules_(rules) {}
+      rules_(rules),
+      max_own_leases_(max_leases) {}
 
-LeaseCache::Node* LeaseCache::HeldLocked(InodeId inode) { return nodes_.Peek(inode); }
+void LeaseCache::SetMaster(const proto::HelloReply& greeting) {
+  std::lock_guard lock(mu_);
+  const size_t limit = greeting.max_read_leases() != 0 ? greeting.max_read_leases() : kUsualMasterLimit;
+  // Below the master's limit leases go back in batches; beyond it each costs a recall.
+  max_own_leases_ = std::min(max_leases_, limit - limit / 10);
+  master_covers_ = Features::SharedWith(greeting.features()).Has(Feature::kSnapshotLeases);
+}
+
+size_t LeaseCache::MaxNamesLocked() const {
+  return std::max(max_own_leases_ * kNamesPerLease, covered_.empty() ? 0 : max_leases_ * kNamesPerCovered);
+}
+
+LeaseCache::Node* LeaseCache::HeldLocked(InodeId inode) {
+  Node* node = nodes_.Peek(inode);
+  return node != nullptr ? node : covered_.Peek(inode);
+}
 
 LeaseCache::Node* LeaseCache::UsableLocked(InodeId inode) {
   if (!ValidLocked()) return nullptr;
-  return nodes_.Touch(inode);
+  Node* node = nodes_.Touch(inode);
+  return node != nullptr ? node : covered_.Touch(inode);
 }
 
 std::optional<NodeView> LeaseCache::Find(InodeId inode) {
@@ -129,8 +152,10 @@ std::optional<LeaseCache::Ahead> LeaseCache::BeginAhead(InodeId directory) {
   const Ahead ahead{.cursor = dir.known_through,
                     .max_entries = dir.fetches_ahead == 0 ? kFirstAhead : kNextAhead};
   // A guess displaces nothing that was asked for.
-  if (nodes_.size() + ahead.max_entries > max_leases_ / 2) return std::nullopt;
-  if (names_ + ahead.max_entries > max_leases_ * kNamesPerLease / 2) return std::nullopt;
+  const bool covered = master_covers_ && IsSnapshotInode(directory);
+  if (covered ? covered_.size() + ahead.max_entries > max_leases_ / 2 : nodes_.size() + ahead.max_entries > max_own_leases_ / 2)
+    return std::nullopt;
+  if (names_ + ahead.max_entries > MaxNamesLocked() / 2) return std::nullopt;
   if (!prefetch_.Take(ahead.max_entries)) return std::nullopt;
   dir.unknown_asked = 0;
   ++dir.fetches_ahead;
@@ -259,6 +284,35 @@ bool LeaseCache::MayHavePages(InodeId inode) {
   return node != nullptr && node->may_have_pages;
 }
 
+// Attributes are not enough: a rollback or an accepted loss changes bytes without them, and a metadata restore repeats generations.
+// Equal stamps mean equal bytes.
+uint64_t LeaseCache::VersionOf(const Node& node) {
+  if (node.lease.kind != LeaseKind::kRead || !node.has_attr || node.doubtful || node.layout_lease != node.lease.number) return 0;
+  if (node.layout.size() * node.attr.chunk_bytes < node.attr.size) return 0;
+  std::vector<uint64_t> words{node.attr.generation, node.attr.size};
+  for (uint64_t index = 0; const ChunkPlace& place : node.layout) {
+    if (index * node.attr.chunk_bytes >= node.attr.size) break;
+    if (place.index != index++ || place.damaged || (place.chunk && !place.sealed.epoch)) return 0;
+    for (const uint64_t word : {place.chunk.value(), place.sealed.epoch.value(), place.sealed.seq, place.length}) words.push_back(word);
+  }
+  return std::hash<std::string_view>()({reinterpret_cast<const char*>(words.data()), words.size() * sizeof(uint64_t)});
+}
+
+uint64_t LeaseCache::PagesVersion(InodeId inode) {
+  std::lock_guard lock(mu_);
+  const Node* node = HeldLocked(inode);
+  return node != nullptr && node->may_have_pages ? VersionOf(*node) : 0;
+}
+
+bool LeaseCache::AdoptPages(InodeId inode, uint64_t version) {
+  std::lock_guard lock(mu_);
+  Node* node = UsableLocked(inode);
+  if (node == nullptr || node->recalled) return false;
+  if (VersionOf(*node) != version && rules_.Hold(ServiceRule::kKeptPagesAreChecked)) return false;
+  node->may_have_pages = node->was_read = true;
+  return true;
+}
+
 std::optional<TimeSpec> LeaseCache::TakeAccessLocked(InodeId inode, Node& node) {
   if (accessed_.erase(inode) == 0 || !node.accessed) return std::nullopt;
   node.accessed_told = true;
@@ -345,7 +399,25 @@ Exposure LeaseCache::Remove(InodeId inode, uint64_t number) {
   if (!rules_.Hold(ServiceRule::kRecallDropsCache)) return exposure;
   if (node->directory) contended_until_ns_[inode] = clock_->NowNanos() + kContendedNanos;
   EraseLocked(inode);
+  if (covers_.contains(inode)) DropUncoveredLocked(&uncovered_);
   return exposure;
+}
+
+void LeaseCache::DropUncoveredLocked(std::vector<Exposure>* dropped) {
+  const auto stays = [this](InodeId cover) { return master_covers_ && nodes_.contains(cover); };
+  if (std::ranges::all_of(covers_, [&](const auto& cover) { return stays(cover.first); })) return;
+  if (!rules_.Hold(ServiceRule::kCoveredEndsWithCover)) return;
+  for (auto it = covered_.begin(); it != covered_.end();) {
+    const auto& [inode, node] = *it++;
+    if (stays(node.cover)) continue;
+    dropped->push_back(ExposureLocked(inode, node));
+    EraseLocked(inode);
+  }
+}
+
+std::vector<Exposure> LeaseCache::TakeUncovered() {
+  std::lock_guard lock(mu_);
+  return std::exchange(uncovered_, {});
 }
 
 Exposure LeaseCache::ExposureOf(InodeId inode) {
@@ -361,12 +433,12 @@ void LeaseCache::Forget(InodeId inode) {
 
 void LeaseCache::MakeCold(InodeId inode) {
   std::lock_guard lock(mu_);
-  nodes_.Demote(inode);
+  if (nodes_.Demote(inode) == nullptr) covered_.Demote(inode);
 }
 
 bool LeaseCache::OverBound() {
   std::lock_guard lock(mu_);
-  return nodes_.size() > max_leases_ || names_ > max_leases_ * kNamesPerLease;
+  return nodes_.size() > max_own_leases_ || nodes_.size() + covered_.size() > max_leases_ || names_ > MaxNamesLocked();
 }
 
 std::vector<std::pair<InodeId, uint64_t>> LeaseCache::Coldest(size_t max,
@@ -374,17 +446,24 @@ std::vector<std::pair<InodeId, uint64_t>> LeaseCache::Coldest(size_t max,
   std::lock_guard lock(mu_);
   std::vector<std::pair<InodeId, uint64_t>> out;
   size_t names = names_;
-  for (const auto& [inode, node] : nodes_) {
-    if (out.size() >= max) break;
-    const bool too_many_nodes = nodes_.size() - out.size() > max_leases_ - max_leases_ / 16;
-    const bool too_many_names = names > max_leases_ * kNamesPerLease;
-    if (!too_many_nodes && !too_many_names) break;
-    if (!too_many_nodes && !node.directory) continue;
-    if (node.recalled || node.lease.kind == LeaseKind::kWrite || inode == kRootInode || keep(inode)) continue;
-    if (node.directory)
-      names -= std::min(names, node.directory->names.size() + node.directory->listing.size());
-    out.emplace_back(inode, node.lease.number);
-  }
+  const auto take = [&](const Lru<InodeId, Node>& from, size_t count, size_t bound) {
+    for (const auto& [inode, node] : from) {
+      if (out.size() >= max) break;
+      const bool too_many_nodes = count - out.size() > bound - bound / 16;
+      const bool too_many_names = names > MaxNamesLocked();
+      if (!too_many_nodes && !too_many_names) break;
+      if (!too_many_nodes && !node.directory) continue;
+      if (node.recalled || node.lease.kind == LeaseKind::kWrite || inode == kRootInode || covers_.contains(inode) || keep(inode)) continue;
+      if (node.directory)
+        names -= std::min(names, node.directory->names.size() + node.directory->listing.size());
+      out.emplace_back(inode, node.lease.number);
+    }
+  };
+  if (nodes_.size() > max_own_leases_) take(nodes_, nodes_.size(), max_own_leases_);
+  // The larger kind makes room, so that a scan of one leaves the other its half.
+  const bool mostly_covered = covered_.size() > nodes_.size();
+  if (out.empty()) take(mostly_covered ? covered_ : nodes_, nodes_.size() + covered_.size(), max_leases_);
+  if (out.empty()) take(mostly_covered ? nodes_ : covered_, nodes_.size() + covered_.size(), max_leases_);
   return out;
 }
 
@@ -407,10 +486,11 @@ std::vector<proto::LeaseClaim> LeaseCache::Claims(size_t max) {
     claim.set_inode(inode.value());
     claim.set_mode(node.lease.kind == LeaseKind::kWrite ? proto::LEASE_WRITE : proto::LEASE_READ);
     claim.set_number(node.lease.number);
+    claim.set_covers(covers_.contains(inode));
   };
   for (auto& [inode, node] : nodes_) {
     node.claimed = false;
-    if (node.lease.kind == LeaseKind::kWrite) add(inode, node);
+    if (node.lease.kind == LeaseKind::kWrite || covers_.contains(inode)) add(inode, node);
   }
   for (auto it = nodes_.end(); it != nodes_.begin() && claims.size() < max;) {
     auto& [inode, node] = *--it;
@@ -434,6 +514,7 @@ std::vector<Exposure> LeaseCache::DropExcept(Keep keep, const std::unordered_set
     }
     it = next;
   }
+  DropUncoveredLocked(&dropped);
   // Another life of the master may still have on record what was given back: the answer is on its way again (recall_answers.h).
   if (keep == Keep::kNothing) returned_.Clear();
   return dropped;
@@ -441,12 +522,12 @@ std::vector<Exposure> LeaseCache::DropExcept(Keep keep, const std::unordered_set
 
 size_t LeaseCache::leases() {
   std::lock_guard lock(mu_);
-  return nodes_.size();
+  return nodes_.size() + covered_.size();
 }
 
 Exposure LeaseCache::ExposureLocked(InodeId inode, const Node& node) const {
   const bool regular = node.has_attr && node.attr.type == FileType::kRegular;
-  Exposure exposure{.inode = inode, .type = node.attr.type, .pages = node.may_have_pages || !regular};
+  Exposure exposure{.inode = inode, .type = node.attr.type, .pages = node.may_have_pages || !regular, .covered = node.cover != InodeId()};
   if (node.directory == nullptr) return exposure;
   exposure.type = FileType::kDirectory;
   exposure.names = node.directory->kernel_until_ns > clock_->NowNanos();
@@ -458,7 +539,12 @@ void LeaseCache::EraseLocked(InodeId inode) {
   if (node == nullptr) return;
   if (node->directory) names_ -= node->directory->names.size() + node->directory->listing.size();
   accessed_.erase(inode);
-  nodes_.Erase(inode);
+  if (!nodes_.Erase(inode)) EraseCoveredLocked(inode, node->cover);
+}
+
+void LeaseCache::EraseCoveredLocked(InodeId inode, InodeId cover) {
+  covered_.Erase(inode);
+  if (--covers_.at(cover) == 0) covers_.erase(cover);
 }
 
 void LeaseCache::RememberReturnedLocked(InodeId inode, uint64_t number) {

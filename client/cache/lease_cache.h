@@ -9,6 +9,9 @@
 // The kernel may be given attributes and names until the leases' time is over: their invalidation waits for no request. It costs the kernel
 // all its names, though, so a directory whose lease was recalled a moment ago exposes none for a while.
 //
+// The inodes of a snapshot are *covered* by the lease on its root. Callers see a read lease on each, but the master knows nothing of those:
+// they are neither claimed nor returned, and all end with the root's.
+//
 // Thread-safety: all methods may be called from any thread; none blocks or calls out.
 #pragma once
 
@@ -66,6 +69,7 @@ struct Exposure {
   FileType type = FileType::kRegular;
   bool names = false;  // of a directory, present or absent, may still be valid in the kernel
   bool pages = true;  // it may have pages; otherwise only attributes
+  bool covered = false;  // there is nothing to return to the master
   std::optional<TimeSpec> accessed;  // the master was not told yet
 };
 
@@ -134,6 +138,10 @@ class LeaseCache {
   // Data went through here, so that the kernel may have pages of the inode while the lease lasts.
   void NoteData(InodeId inode);
   bool MayHavePages(InodeId inode);
+  // Names the content of which the kernel may have pages. 0: it has none, or what is cached cannot tell this content from another.
+  uint64_t PagesVersion(InodeId inode);
+  // Puts pages from an earlier lease under the present one. False: they may be outdated.
+  bool AdoptPages(InodeId inode, uint64_t version);
   // At most `max` that the master was not told yet; they are shown here until it answers, whatever older replies say.
   std::vector<std::pair<InodeId, TimeSpec>> TakeAccessed(size_t max);
   // The same for one inode, before its times are changed by something else.
@@ -158,6 +166,8 @@ class LeaseCache {
   // The lease `number` ends; a later one is not touched. Grants of it that are still under way are ignored
   // afterwards.
   Exposure Remove(InodeId inode, uint64_t number);
+  // The inodes that have gone with the lease on their snapshot's root. Call it after removing a directory's lease.
+  std::vector<Exposure> TakeUncovered();
   // What the kernel may have seen of it; without ending it.
   Exposure ExposureOf(InodeId inode);
   // The inode is gone.
@@ -165,13 +175,15 @@ class LeaseCache {
   // The kernel forgot it: first to be evicted.
   void MakeCold(InodeId inode);
 
+  // From each greeting, before DropExcept.
+  void SetMaster(const proto::HelloReply& greeting);
   // More leases or names than the bound: the coldest `max` inodes that may go (`keep` says which may not).
   bool OverBound();
   std::vector<std::pair<InodeId, uint64_t>> Coldest(size_t max, const std::function<bool(InodeId)>& keep);
   // Up to `max` read leases that are not being recalled, with their numbers.
   std::vector<std::pair<InodeId, uint64_t>> ReadLeases(size_t max);
 
-  // For resuming the session: all write leases and the most recently used of the others, at most `max` of
+  // For resuming the session: all write leases, those that cover others, and the most recently used of the others, at most `max` of
   // them.
   std::vector<proto::LeaseClaim> Claims(size_t max);
   // The session was resumed at a master that has restarted, or was lost: leases that did not survive are
@@ -203,6 +215,7 @@ class LeaseCache {
   struct Node {
     HeldLease lease;
     std::optional<uint64_t> credit_bytes;
+    InodeId cover;  // set in covered_
     bool recalled = false;
     bool recalled_whole = false;  // not only to be lowered
     bool claimed = false;
@@ -236,6 +249,12 @@ class LeaseCache {
   Node* UsableLocked(InodeId inode);  // valid now; becomes the youngest
   Node* HeldLocked(InodeId inode);    // whatever the clock says
   void GrantLocked(const proto::Lease& lease);
+  void GrantCoveredLocked(const proto::Lease& lease);
+  void EraseCoveredLocked(InodeId inode, InodeId cover);
+  // Drops the inodes whose cover is not held any more.
+  void DropUncoveredLocked(std::vector<Exposure>* dropped);
+  static uint64_t VersionOf(const Node& node);
+  size_t MaxNamesLocked() const;
   void StoreAttrLocked(const proto::Attr& attr);
   void StoreLayoutLocked(uint64_t inode,
                          const google::protobuf::RepeatedPtrField<proto::ChunkLayout>& layout);
@@ -262,7 +281,12 @@ class LeaseCache {
 
   std::mutex mu_;
   // Guarded by mu_:
-  Lru<InodeId, Node> nodes_;
+  Lru<InodeId, Node> nodes_;  // with a lease of their own
+  Lru<InodeId, Node> covered_;
+  std::unordered_map<InodeId, size_t> covers_;  // how many of covered_ rest on each; never 0
+  std::vector<Exposure> uncovered_;
+  size_t max_own_leases_;  // of nodes_; max_leases_ bounds both together
+  bool master_covers_ = true;
   uint64_t next_tenure_ = 1;
   std::multiset<std::pair<InodeId, std::string>> changing_;
   PrefetchBudget prefetch_;

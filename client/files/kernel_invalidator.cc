@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/interrupt.h"
 #include "common/log.h"
 #include "common/mutex.h"
 
@@ -79,8 +80,30 @@ void KernelInvalidator::InvalidateInode(const Exposure& exposure) {
   }
 }
 
-void KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& file) {
-  if (listener_ == nullptr) return;
+bool KernelInvalidator::KeepPages(InodeId inode) {
+  if (listener_ == nullptr || files_->Find(inode) != nullptr) return false;
+  const uint64_t version = cache_->PagesVersion(inode);
+  return version != 0 && listener_->KeepPages(inode, version);
+}
+
+bool KernelInvalidator::CheckKeptPages(const FilePtr& file) {
+  const uint64_t version = listener_ == nullptr ? 0 : listener_->KeptPages(file->inode);
+  if (version == 0) return true;
+  if (cache_->AdoptPages(file->inode, version)) {
+    listener_->ClearKeptPages(file->inode);
+    return true;
+  }
+  // Under a recalled lease the version may be the one that KeepPages is just leaving behind.
+  const auto view = cache_->Find(file->inode);
+  // Not left to this open's reply: another open could overtake that and read the pages.
+  AboutToWait();
+  if (InvalidateInodeBounded(file->inode, file) && view && view->valid_ns > 0)
+    listener_->ClearKeptPages(file->inode);
+  return false;
+}
+
+bool KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& file) {
+  if (listener_ == nullptr) return true;
   auto work = std::make_shared<Invalidation>();
   Run([this, inode, work] {
     listener_->InvalidateInode(inode, /*data=*/rules_.Hold(ClientRule::kPagesBeforeAnswer));
@@ -101,6 +124,7 @@ void KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& fil
     if (InvalidateAround(inode, *file)) break;
   }
   if (blocked) --file->blocked_invalidations;
+  return work->WaitFor({});
 }
 
 void KernelInvalidator::InvalidateAttributes(InodeId inode) {

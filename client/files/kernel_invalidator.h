@@ -29,9 +29,15 @@ class KernelInvalidator {
   void InvalidateExposure(const Exposure& exposure);
   void InvalidateNames(const Exposure& exposure);
   void InvalidateInode(const Exposure& exposure);
-  // Attributes and pages. Waits about two seconds at most. `file` may be null.
-  void InvalidateInodeBounded(InodeId inode, const FilePtr& file);
+  // Attributes and pages. Waits about two seconds at most. `file` may be null. False: not all are gone yet.
+  bool InvalidateInodeBounded(InodeId inode, const FilePtr& file);
   void InvalidateAttributes(InodeId inode);
+
+  // For a lease that goes for lack of room, after MarkRecalled and before Remove. True: the pages may stay
+  // unless the file is open after Remove, because nobody reads them without CheckKeptPages.
+  bool KeepPages(InodeId inode);
+  // At each open, under a lease. Drops pages from an earlier lease unless the file is unchanged; false then.
+  bool CheckKeptPages(const FilePtr& file);
 
   // Attributes and pages, without waiting.
   void InvalidateLater(InodeId inode);

@@ -17,13 +17,14 @@ constexpr size_t kEvictBatch = 256;
 
 LeaseEvictor::LeaseEvictor(LeaseCache* cache, ShutdownState* shutdown, MasterCalls* master,
                            OpenFileTable* files, KernelInvalidator* kernel, AccessTimeTracker* access_times,
-                           Scheduler* workers)
+                           LeasePurger* purger, Scheduler* workers)
     : cache_(cache),
       shutdown_(shutdown),
       master_(master),
       files_(files),
       kernel_(kernel),
       access_times_(access_times),
+      purger_(purger),
       workers_(workers) {}
 
 void LeaseEvictor::EvictIfOverBound() {
@@ -49,18 +50,29 @@ void LeaseEvictor::ReleaseReadLeases() {
   }
 }
 
+Exposure LeaseEvictor::Drop(InodeId inode, uint64_t number, Reason reason) {
+  const bool keeps_pages = reason == Reason::kRoom && kernel_->KeepPages(inode);
+  Exposure exposure = access_times_->DropLease(inode, number);
+  if (keeps_pages) exposure.pages = false;
+  exposure.pages |= files_->Find(inode) != nullptr;  // opened in the meantime
+  // In the background: a million inodes would outlast the time for a recall, and nobody waits for them.
+  purger_->PurgeUncovered();
+  return exposure;
+}
+
 void LeaseEvictor::Release(const std::vector<std::pair<InodeId, uint64_t>>& leases) {
   std::vector<Exposure> exposures;
   proto::Request request;
   for (const auto& [inode, number] : leases) {
     cache_->MarkRecalled(inode, number);
-    exposures.push_back(access_times_->DropLease(inode, number));
-    exposures.back().pages |= files_->Find(inode) != nullptr;  // opened in the meantime
+    exposures.push_back(Drop(inode, number, Reason::kRoom));
   }
   for (const Exposure& exposure : exposures) {
     kernel_->InvalidateExposure(exposure);
   }
-  for (const auto& [inode, number] : leases) {
+  for (size_t i = 0; i < leases.size(); ++i) {
+    if (exposures[i].covered) continue;
+    const auto [inode, number] = leases[i];
     proto::ReleaseItem* item = request.mutable_release()->add_items();
     item->set_inode(inode.value());
     item->set_number(number);
@@ -70,6 +82,7 @@ void LeaseEvictor::Release(const std::vector<std::pair<InodeId, uint64_t>>& leas
       file->held_at_master |= file->handles > 0;
     }
   }
+  if (!request.has_release()) return;
   const Status status = master_->CallSystem(std::move(request)).status();
   if (!status.ok()) CAIRN_LOG(Debug, "releasing leases: {}", status.ToString());
 }

@@ -10,6 +10,7 @@
 #include "client/cache/lease_cache.h"
 #include "client/files/access_times.h"
 #include "client/files/kernel_invalidator.h"
+#include "client/files/lease_purger.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file_table.h"
 #include "client/files/shutdown_state.h"
@@ -20,12 +21,18 @@ namespace cairn::client {
 class LeaseEvictor {
  public:
   LeaseEvictor(LeaseCache* cache, ShutdownState* shutdown, MasterCalls* master, OpenFileTable* files,
-               KernelInvalidator* kernel, AccessTimeTracker* access_times, Scheduler* workers);
+               KernelInvalidator* kernel, AccessTimeTracker* access_times, LeasePurger* purger,
+               Scheduler* workers);
 
   // Does not block.
   void EvictIfOverBound();
   // Gives back all of them, also those in use, and waits for the master.
   void ReleaseReadLeases();
+
+  // Ends a lease that is marked as recalled, on a file that was not open a moment ago or on another inode.
+  // The caller invalidates what is returned.
+  enum class Reason : uint8_t { kConflict, kRoom };
+  Exposure Drop(InodeId inode, uint64_t number, Reason reason);
 
   bool evicting() const { return evicting_; }
 
@@ -39,6 +46,7 @@ class LeaseEvictor {
   OpenFileTable* const files_;
   KernelInvalidator* const kernel_;
   AccessTimeTracker* const access_times_;
+  LeasePurger* const purger_;
   Scheduler* const workers_;
   std::atomic<bool> evicting_{false};
 };

@@ -46,6 +46,13 @@ void LeasePurger::PurgeAll() {
   workers_->Run([this, dropped = std::move(dropped)]() mutable { DropLost(std::move(dropped)); });
 }
 
+void LeasePurger::PurgeUncovered() {
+  auto dropped = cache_->TakeUncovered();
+  if (dropped.empty()) return;
+  ++purges_;
+  workers_->Run([this, dropped = std::move(dropped)]() mutable { DropLost(std::move(dropped)); });
+}
+
 // Not left to the worker: a close that follows at once must fail.
 void LeasePurger::LoseRevokedAttributes(const proto::HelloReply& reply) {
   const std::unordered_set<uint64_t> revoked(reply.revoked_writes().begin(), reply.revoked_writes().end());

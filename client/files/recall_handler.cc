@@ -26,8 +26,8 @@ constexpr int kBurstsPerRecordTurn = 10;
 
 RecallHandler::RecallHandler(Session* session, LeaseCache* cache, ShutdownState* shutdown,
                              OpenFileTable* files, OpenHolds* holds, KernelInvalidator* kernel,
-                             AccessTimeTracker* access_times, CommitSender* commits, Scheduler* workers,
-                             ClientRules rules, Options options)
+                             AccessTimeTracker* access_times, CommitSender* commits, LeaseEvictor* evictor,
+                             Scheduler* workers, ClientRules rules, Options options)
     : session_(session),
       cache_(cache),
       shutdown_(shutdown),
@@ -36,6 +36,7 @@ RecallHandler::RecallHandler(Session* session, LeaseCache* cache, ShutdownState*
       kernel_(kernel),
       access_times_(access_times),
       commits_(commits),
+      evictor_(evictor),
       workers_(workers),
       rules_(rules),
       options_(options),
@@ -48,7 +49,8 @@ void RecallHandler::OnRecall(const proto::Recall& recall) {
     // At once: what is answered from the cache from now on must not outlive the recall in the kernel.
     cache_->MarkRecalled(InodeId(item.inode()), item.number(),
                          item.keep() == proto::LEASE_READ ? LeaseKind::kRead : LeaseKind::kNone);
-    if (item.keep() == proto::LEASE_NONE && !item.deleting()) cache_->NoteContended(InodeId(item.inode()));
+    if (item.keep() == proto::LEASE_NONE && !item.deleting() && !item.for_room())
+      cache_->NoteContended(InodeId(item.inode()));
     const bool flushes = cache_->Lease(InodeId(item.inode())).kind == LeaseKind::kWrite;
     if (flushes) ++flushing_;
     (flushes ? flushers_.get() : workers_)->Run([this, item, flushes] {
@@ -117,9 +119,8 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
     answer.set_keep(proto::LEASE_READ);
   } else {
     // Also a write lease that nobody used (its caller gave up): the master has to recover what it announced.
-    Exposure exposure = access_times_->DropLease(inode, item.number());
-    exposure.pages |= files_->Find(inode) != nullptr;  // opened in the meantime
-    kernel_->InvalidateExposure(exposure);
+    const auto reason = item.for_room() ? LeaseEvictor::Reason::kRoom : LeaseEvictor::Reason::kConflict;
+    kernel_->InvalidateExposure(evictor_->Drop(inode, item.number(), reason));
   }
   answer.set_done(true);
   answer.set_in_use(item.asks_for_use() && kernel_->InUse(inode));

@@ -34,6 +34,7 @@
 #include "client/files/client_rules.h"
 #include "client/files/commit_sender.h"
 #include "client/files/kernel_invalidator.h"
+#include "client/files/lease_evictor.h"
 #include "client/files/open_file.h"
 #include "client/files/open_file_table.h"
 #include "client/files/open_holds.h"
@@ -56,7 +57,8 @@ class RecallHandler {
 
   RecallHandler(Session* session, LeaseCache* cache, ShutdownState* shutdown, OpenFileTable* files,
                 OpenHolds* holds, KernelInvalidator* kernel, AccessTimeTracker* access_times,
-                CommitSender* commits, Scheduler* workers, ClientRules rules, Options options);
+                CommitSender* commits, LeaseEvictor* evictor, Scheduler* workers, ClientRules rules,
+                Options options);
 
   // Marks the leases as recalled and hands them to the workers. Does not block.
   void OnRecall(const proto::Recall& recall);
@@ -106,6 +108,7 @@ class RecallHandler {
   KernelInvalidator* const kernel_;
   AccessTimeTracker* const access_times_;
   CommitSender* const commits_;
+  LeaseEvictor* const evictor_;
   Scheduler* const workers_;
   const ClientRules rules_;
   const Options options_;

@@ -21,8 +21,8 @@ using std::chrono::steady_clock;
 OpenOps::OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
                  OpenFileTable* files, HandleTable* handles, OpenHolds* holds,
                  AccessTimeTracker* access_times, LeaseLowering* lowering, LeasePurger* purger,
-                 AttributeReader* attributes, LookupOps* lookups, WriteOps* writes, ClientRules rules,
-                 int64_t request_timeout_ms)
+                 KernelInvalidator* kernel, AttributeReader* attributes, LookupOps* lookups, WriteOps* writes,
+                 ClientRules rules, int64_t request_timeout_ms)
     : session_(session),
       cache_(cache),
       master_(master),
@@ -33,6 +33,7 @@ OpenOps::OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, Writt
       access_times_(access_times),
       lowering_(lowering),
       purger_(purger),
+      kernel_(kernel),
       attributes_(attributes),
       lookups_(lookups),
       writes_(writes),
@@ -157,9 +158,11 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
     return status;
   }
   handle->errors_seen = handle->file->data->LastWriteError().number;
-  // Pages from an earlier open are as good as the lease: they are invalidated whenever one ends.
+  // Pages from an earlier open are as good as the lease: when one ends, they are invalidated or left for this
+  // check.
+  const bool unchanged = kernel_->CheckKeptPages(handle->file);
   const auto view = cache_->Find(inode);
-  handle->may_keep_cache = view && view->valid_ns > 0 && !flags.truncate && !purger_->purging();
+  handle->may_keep_cache = unchanged && view && view->valid_ns > 0 && !flags.truncate && !purger_->purging();
   handle->opened_tenure = cache_->Lease(inode).tenure;
   handle->opened_size = view ? view->attr.size : 0;
   handle->opened_shared = cache_->Contended(inode);

@@ -31,8 +31,9 @@ class OpenOps {
  public:
   OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
           OpenFileTable* files, HandleTable* handles, OpenHolds* holds, AccessTimeTracker* access_times,
-          LeaseLowering* lowering, LeasePurger* purger, AttributeReader* attributes, LookupOps* lookups,
-          WriteOps* writes, ClientRules rules, int64_t request_timeout_ms);
+          LeaseLowering* lowering, LeasePurger* purger, KernelInvalidator* kernel,
+          AttributeReader* attributes, LookupOps* lookups, WriteOps* writes, ClientRules rules,
+          int64_t request_timeout_ms);
 
   // As in Client.
   Result<Created> Create(const Caller& caller, InodeId parent, const std::string& name, CreateMode mode,
@@ -61,6 +62,7 @@ class OpenOps {
   AccessTimeTracker* const access_times_;
   LeaseLowering* const lowering_;
   LeasePurger* const purger_;
+  KernelInvalidator* const kernel_;
   AttributeReader* const attributes_;
   LookupOps* const lookups_;
   WriteOps* const writes_;

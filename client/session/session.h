@@ -89,6 +89,8 @@ class SessionObserver {
   // The answer is queued again for a new stream. Unlike the others, this is called under the session's lock.
   virtual void OnAnswerRepeated(const proto::RecallReply&) {}
   virtual void OnReconfigured(const proto::Reconfigured& notice) = 0;
+  // Each accepted greeting, before OnResumed.
+  virtual void OnGreeted(const proto::HelloReply&) {}
   virtual void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) = 0;
   // Before the rest of the message that brought them. `renewal`: that is the reply to one.
   virtual void OnCapabilities(const proto::Capabilities&, bool renewal) {}

@@ -193,6 +193,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
   rights_.Learn(reply);
   bandwidth_limits_.store(reply.bandwidth_limits(), std::memory_order_relaxed);
   takes_modes_.store(reply.takes_modes(), std::memory_order_relaxed);
+  observer_->OnGreeted(reply);
   if (resuming) observer_->OnResumed(reply, restarted, lost_tail);
   bool lapse_expected = false;  // after Client::Suspend
   {

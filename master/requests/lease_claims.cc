@@ -30,6 +30,14 @@ bool Confirms(const HeldLease* held, const proto::LeaseClaim& claim) {
   return held != nullptr && held->number == Epoch(claim.number()) && held->mode >= ClaimedMode(claim);
 }
 
+void GrantClaimedRead(const LeaseClaims::Deps& deps, const Session& session, const proto::LeaseClaim& claim) {
+  const InodeId inode(claim.inode());
+  deps.broker.SendRecalls(
+      deps.leases.Grant(inode, session.id, LeaseMode::kRead, Epoch(claim.number()), deps.time.now()));
+  if (claim.covers() && SnapshotRootOf(deps.meta, inode) == inode)
+    deps.leases.MarkCovering(inode, session.id);
+}
+
 void HoldOpenFiles(const LeaseClaims::Deps& deps, const Session& session, const std::vector<uint64_t>& open) {
   proto::LogCommand command;
   command.mutable_hold_open()->set_session(session.id.value());
@@ -114,7 +122,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, Occasi
       if (reply->forgot() || deps_.leases.Writer(inode) || deps_.recoveries.Running(inode) != nullptr) {
         (void)deps_.leases.HoldForRecall(inode, session.id, number, deps_.time.now());  // as below
       } else {
-        deps_.broker.SendRecalls(deps_.leases.Grant(inode, session.id, mode, number, deps_.time.now()));
+        GrantClaimedRead(deps_, session, claim);
       }
       continue;
     }
@@ -138,7 +146,7 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, Occasi
                                          deps_.time.now());  // sent with all that is to be given back
         accepted = true;
       } else if (free && mode == LeaseMode::kRead) {
-        deps_.broker.SendRecalls(deps_.leases.Grant(inode, session.id, mode, number, deps_.time.now()));
+        GrantClaimedRead(deps_, session, claim);
         accepted = true;
         // What was read may be forgotten with the end of the log. Recalled and not refused: its holder goes
         // on until it hears.

@@ -119,7 +119,7 @@ Progress ReadOp::TryLookup() {
   if (!entry.ok()) {
     *reply.mutable_status() = ToProto(entry.status());
     if (op.want_lease() && entry.code() == StatusCode::kNotFound)
-      deps_.broker.OfferReadLease(parent, session, &reply);
+      deps_.broker.OfferReadLease(parent, session, &reply, deps_.broker.OfferCover(parent, Access(), &reply));
     return Reply(std::move(reply));
   }
   const InodeId inode(entry->attr().inode());
@@ -134,8 +134,10 @@ Progress ReadOp::TryLookup() {
   }
   *reply.mutable_entry() = *std::move(entry);
   if (op.want_lease()) {
-    deps_.broker.OfferReadLease(inode, session, &reply);
-    deps_.broker.OfferReadLease(parent, session, &reply);
+    // `.snapshots` is the one neighbour of a snapshot's inodes that lies outside it.
+    const InodeId cover = IsSnapshotsDirectory(inode) ? InodeId() : deps_.broker.OfferCover(parent, Access(), &reply);
+    deps_.broker.OfferReadLease(inode, session, &reply, cover);
+    deps_.broker.OfferReadLease(parent, session, &reply, cover);
   }
   return Reply(std::move(reply));
 }
@@ -153,7 +155,8 @@ Progress ReadOp::TryGetAttr() {
   }
   proto::Reply reply;
   *reply.mutable_entry() = *std::move(entry);
-  if (request_.get_attr().want_lease()) deps_.broker.OfferReadLease(inode, session, &reply);
+  if (request_.get_attr().want_lease())
+    deps_.broker.OfferReadLease(inode, session, &reply, deps_.broker.OfferCover(inode, Access(), &reply));
   return Reply(std::move(reply));
 }
 
@@ -171,12 +174,13 @@ Progress ReadOp::TryReadDir() {
     }
   }
   if (op.want_lease()) {
-    deps_.broker.OfferReadLease(InodeId(op.inode()), session, &reply);
+    const InodeId cover = deps_.broker.OfferCover(InodeId(op.inode()), Access(), &reply);
+    deps_.broker.OfferReadLease(InodeId(op.inode()), session, &reply, cover);
     // A file that another session writes gets no lease here: its entry is not cached, and a stat of it asks
     // again.
     if (op.with_attrs()) {
       for (const proto::DirEntry& entry : reply.read_dir().entries()) {
-        deps_.broker.OfferReadLease(InodeId(entry.inode()), session, &reply);
+        deps_.broker.OfferReadLease(InodeId(entry.inode()), session, &reply, cover);
       }
     }
   }

@@ -172,6 +172,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   reply->set_takes_modes(true);
   reply->set_bandwidth_limits(deps_.limits.limits_bandwidth());
   reply->set_features(Features::SharedWith(hello.features()).bits());
+  reply->set_max_read_leases(deps_.options.max_read_leases_per_session);
   const bool learns_masters = Features::SharedWith(hello.features()).Has(Feature::kMasterDirectory);
   if (learns_masters && deps_.identity.directory.log_id() != 0)
     *reply->mutable_directory() = deps_.identity.directory;
@@ -238,6 +239,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   deps_.session_access.RecordActor(*session);
   session->learns_masters = learns_masters;
   session->asks_for_credit = Features::SharedWith(hello.features()).Has(Feature::kQuotaCredit);
+  session->takes_snapshot_leases = Features::SharedWith(hello.features()).Has(Feature::kSnapshotLeases);
   if (hello.features() == 0)
     CAIRN_LOG(Info, "session {} is a client of the first release: upgrade it", session->id.value());
   reply->set_session(session->id.value());

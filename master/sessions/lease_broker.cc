@@ -7,14 +7,27 @@
 #include "master/runtime/request_metrics.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
+#include "master/sessions/inode_access.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/records.h"
+#include "master/state/snapshots/shown_ids.h"
 #include "master/state/transactions/objects.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
+namespace {
+
+proto::Lease* AddReadLease(InodeId inode, Epoch number, proto::Reply* reply) {
+  proto::Lease* lease = reply->add_leases();
+  lease->set_inode(inode.value());
+  lease->set_mode(proto::LEASE_READ);
+  lease->set_number(number.value());
+  return lease;
+}
+
+}  // namespace
 
 bool LeaseBroker::OthersAtMost(InodeId inode, SessionId session, LeaseMode leave, bool deleting,
                                OperationId operation) {
@@ -48,8 +61,23 @@ void LeaseBroker::RecallAll(InodeId inode) {
   SendRecalls(deps_.leases.RecallOthers(inode, SessionId(), LeaseMode::kNone, false, deps_.time.now()));
 }
 
-void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply) {
+InodeId LeaseBroker::OfferCover(InodeId inode, const InodeAccess& access, proto::Reply* reply) {
+  const InodeId root = access.session.takes_snapshot_leases ? SnapshotRootOf(deps_.meta, inode) : InodeId();
+  // A lease counts as an open descriptor, so one open file must not bring the whole snapshot within reach.
+  if (!root || !access.Check(root.value(), Need::kSee).ok()) return {};
+  OfferReadLease(root, access.session.id, reply);
+  const HeldLease* held = deps_.leases.Find(root, access.session.id);
+  return held != nullptr && !held->recalled ? root : InodeId();
+}
+
+void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply, InodeId cover) {
   const HeldLease* held = deps_.leases.Find(inode, session);
+  if (held == nullptr && cover) {
+    if (deps_.in_doubt(inode)) return;
+    deps_.leases.MarkCovering(cover, session);
+    AddReadLease(inode, deps_.leases.Find(cover, session)->number, reply)->set_covered_by(cover.value());
+    return;
+  }
   if (held != nullptr && held->mode == LeaseMode::kWrite) return;
   if (held != nullptr && held->recalled) return;
   if (held == nullptr) {
@@ -70,10 +98,7 @@ void LeaseBroker::OfferReadLease(InodeId inode, SessionId session, proto::Reply*
   for (const proto::Lease& lease : reply->leases()) {
     if (lease.inode() == inode.value()) return;
   }
-  proto::Lease* lease = reply->add_leases();
-  lease->set_inode(inode.value());
-  lease->set_mode(proto::LEASE_READ);
-  lease->set_number(held->number.value());
+  AddReadLease(inode, held->number, reply);
 }
 
 void LeaseBroker::LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep) {
@@ -191,7 +216,8 @@ void LeaseBroker::SendRecalls(const std::vector<RecallOrder>& orders) {
 
 void LeaseBroker::RecallFilesOf(ChunkId chunk, const proto::ChunkRecord& record) {
   AnyFileOfChunk(deps_.meta, chunk, record, [this](InodeId file) {
-    SendRecalls(deps_.leases.RecallOthers(file, SessionId{}, LeaseMode::kNone, false, deps_.time.now()));
+    RecallAll(file);
+    if (const InodeId cover = SnapshotRootOf(deps_.meta, file)) RecallAll(cover);
     return false;
   });
 }
@@ -209,6 +235,7 @@ void LeaseBroker::FlushRecalls() {
       item->set_number(order.number.value());
       item->set_keep(static_cast<proto::LeaseMode>(order.keep));
       item->set_deleting(order.deleting);
+      item->set_for_room(lease->recalled_for_room);
       item->set_turn_ms(TurnMillis(order.inode, *lease));
       if (const auto record =
               lease->mode == LeaseMode::kRead ? InodeRecordOf(deps_.meta, order.inode) : std::nullopt)

@@ -24,6 +24,7 @@ class RoundClock;
 class Scheduler;
 class SessionRegistry;
 struct CoreOptions;
+struct InodeAccess;
 
 class LeaseBroker {
  public:
@@ -54,8 +55,11 @@ class LeaseBroker {
   // Recalls every lease on the inode. Nobody waits for them.
   void RecallAll(InodeId inode);
   // A read lease if nothing stands against it (the budget, writers, waiting operations); adds it to the
-  // reply.
-  void OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply);
+  // reply. With a `cover`, from OfferCover for the same reply, it takes no room in the table.
+  void OfferReadLease(InodeId inode, SessionId session, proto::Reply* reply, InodeId cover = {});
+  // Offers the lease on the root of the snapshot that has `inode`, and returns that root. None if the session
+  // needs a lease for each inode.
+  InodeId OfferCover(InodeId inode, const InodeAccess& access, proto::Reply* reply);
   // The session gave a lease back (recall answered, released, lowered by a write-back).
   void LeaseReturned(InodeId inode, SessionId session, Epoch number, LeaseMode keep);
   // Periodically: recalls read leases when the budget is nearly used up.

@@ -23,6 +23,8 @@ struct HeldLease {
   Epoch number;
   bool recalled = false;
   bool recalled_by_master = false;  // for repair or the like, and not only for a client's request
+  bool recalled_for_room = false;   // and for nothing else
+  bool covers = false;              // a whole snapshot, so it is never recalled for room
   bool deleting = false;
   LeaseMode recall_to = LeaseMode::kNone;  // valid while recalled
   int64_t recall_deadline_ns = 0;

@@ -109,9 +109,7 @@ std::vector<RecallOrder> LeaseTable::Grant(InodeId inode, SessionId session, Lea
   // exceeded by. Some more go with them, so that the next grants need not look.
   size_t excess = mine.reads.size() - options_.max_read_leases_per_session + options_.max_read_leases_per_session / 256;
   for (auto it = mine.reads.begin(); it != mine.reads.end() && excess > 0; ++it, --excess) {
-    HeldLease* victim = FindMutable(it->first, session);
-    CAIRN_CHECK(victim != nullptr);
-    StartRecall(it->first, *victim, LeaseMode::kNone, false, now_ns, &orders);
+    RecallForRoom(it->first, session, now_ns, &orders);
   }
   return orders;
 }
@@ -130,9 +128,22 @@ void LeaseTable::Touch(InodeId inode, SessionId session) {
   it->second.reads.Touch(inode);
 }
 
+void LeaseTable::MarkCovering(InodeId root, SessionId session) {
+  if (HeldLease* lease = FindMutable(root, session)) lease->covers = true;
+}
+
+void LeaseTable::RecallForRoom(InodeId inode, SessionId session, int64_t now_ns, std::vector<RecallOrder>* orders) {
+  HeldLease* lease = FindMutable(inode, session);
+  CAIRN_CHECK(lease != nullptr);
+  if (lease->covers || lease->recalled) return;
+  StartRecall(inode, *lease, LeaseMode::kNone, false, now_ns, orders);
+  lease->recalled_for_room = true;
+}
+
 void LeaseTable::StartRecall(InodeId inode, HeldLease& lease, LeaseMode leave, bool deleting, int64_t now_ns,
                              std::vector<RecallOrder>* orders) {
   if (lease.mode <= leave) return;
+  lease.recalled_for_room = false;
   if (lease.recalled && lease.recall_to <= leave && (lease.deleting || !deleting)) return;
   // A stricter recall replaces a weaker one but keeps its deadline: conflicting requests must not extend the
   // time that a silent holder gets.
@@ -189,7 +200,7 @@ std::vector<RecallOrder> LeaseTable::RecallSurplus(size_t keep, size_t most, int
   for (const auto& [session, share] : shares) {
     const size_t goal = orders.size() + share;
     for (const auto& read : by_session_.at(session).reads) {
-      StartRecall(read.first, *FindMutable(read.first, session), LeaseMode::kNone, false, now_ns, &orders);
+      RecallForRoom(read.first, session, now_ns, &orders);
       if (orders.size() == goal) break;
     }
   }

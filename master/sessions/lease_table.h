@@ -64,6 +64,8 @@ class LeaseTable {
   std::vector<RecallOrder> HoldForRecall(InodeId inode, SessionId session, Epoch number, int64_t now_ns);
   // Marks a use of a read lease, for the order of eviction.
   void Touch(InodeId inode, SessionId session);
+  // Sets HeldLease::covers, if the lease is held.
+  void MarkCovering(InodeId root, SessionId session);
 
   // Starts recalls so that no session but `session` holds more than `leave`. Returns those that were not
   // already sent at this level; the leases stay held until Returned.
@@ -119,6 +121,7 @@ class LeaseTable {
   void Index(InodeId inode, const HeldLease& lease);
   void Unindex(InodeId inode, const HeldLease& lease);
   void Erase(InodeId inode, SessionId session);
+  void RecallForRoom(InodeId inode, SessionId session, int64_t now_ns, std::vector<RecallOrder>* orders);
   void StartRecall(InodeId inode, HeldLease& lease, LeaseMode leave, bool deleting, int64_t now_ns,
                    std::vector<RecallOrder>* orders);
 

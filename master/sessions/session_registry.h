@@ -64,6 +64,7 @@ struct Session {
   bool overdrawn = false;        // it wrote more than its credit
   // See courtesy.h.
   bool may_lapse = false;
+  bool takes_snapshot_leases = false;
   std::optional<int64_t> brief_until_ns;  // see Renew.brief_term_ms
   bool courtesy = false;           // it has lapsed, and ends at expires_ns
   uint64_t lapse = 0;              // as in SessionRecord

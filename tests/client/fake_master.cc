@@ -390,6 +390,7 @@ void FakeMaster::HandleHello(const std::shared_ptr<Channel>& channel, const prot
   reply->set_takes_modes(!older_);
   reply->set_cluster_id("0123456789abcdef0123456789abcdef");
   reply->set_lease_ms(10'000);
+  reply->set_max_read_leases(1'000'000);
   reply->set_incarnation(incarnation_);
   uint64_t id = hello.session();
   if (id != 0 && !sessions_.contains(id)) {

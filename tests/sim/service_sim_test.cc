@@ -68,6 +68,7 @@ TEST_F(ServiceSimulator, EveryPromiseIsKeptAndRarePathsAreReached) {
            "a file was deleted in slices",
            "a file was truncated in slices",
            "the end of the master's log was lost",
+           "a round ran beside a write of the master's store",
        }) {
     EXPECT_GT(sums.marks[path], 0u) << path;
   }
@@ -120,6 +121,12 @@ TEST_F(ServiceSimulator, TimesOutlastWrongClocksAndDeadWriters) {
   Sums sums = Run(Focus::kTimes, 30);
   EXPECT_GT(sums.marks["a closed file outlived its writer"], 0u);
   EXPECT_GT(sums.marks["a closed file changed after its times"], 0u);
+}
+
+TEST_F(ServiceSimulator, DataSetsStayCachedAndCoherent) {
+  Sums sums = Run(Focus::kDataSets, 20);
+  EXPECT_GT(sums.marks["pages outlived their lease"], 0u);
+  EXPECT_GT(sums.marks["a snapshot was read without a request"], 0u);
 }
 
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }

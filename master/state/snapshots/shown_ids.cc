@@ -95,6 +95,12 @@ std::optional<ShownOrigin> OriginOfShown(const MetaReader& reader, InodeId shown
                      InodeId(keys::NumberAt(*page, 16) + shown.value() % kInodesPerPage)};
 }
 
+InodeId SnapshotRootOf(const MetaReader& reader, InodeId inode) {
+  const auto origin = IsSnapshotInode(inode) ? OriginOfShown(reader, inode) : std::nullopt;
+  if (!origin) return {};
+  return ShownInode(reader, origin->snapshot.id(), RootOfVolume(origin->snapshot.volume()));
+}
+
 std::string SnapshotsDirectoryName(const MetaReader& stored, uint64_t volume) {
   std::string name(kSnapshotsName);
   while (LoadDentry(stored, RootOfVolume(volume), name)) name += '~';

@@ -35,6 +35,8 @@ struct ShownOrigin {
 };
 // nullopt unless `shown` is in a page of a snapshot that is ready.
 std::optional<ShownOrigin> OriginOfShown(const MetaReader& reader, InodeId shown);
+// The shown root directory of the snapshot that has `inode`. None for any other inode.
+InodeId SnapshotRootOf(const MetaReader& reader, InodeId inode);
 
 constexpr InodeId SnapshotsDirectory(uint64_t volume) { return InodeId(kSnapshotsDirectoryBits | volume); }
 constexpr bool IsSnapshotsDirectory(InodeId inode) { return inode.value() >= kSnapshotsDirectoryBits; }

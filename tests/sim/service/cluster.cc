@@ -68,6 +68,7 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
       return mix & kQuotas;
     case Focus::kPowerCuts:
     case Focus::kTimes:
+    case Focus::kDataSets:
       return mix & (kFailover | kQuotas | kCold);
     case Focus::kReadOnlyDisks:
       return mix & ~(kDrains | kRestore | kFailover);

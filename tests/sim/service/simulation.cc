@@ -8,6 +8,7 @@
 #include "tests/sim/service/cluster.h"
 #include "tests/sim/service/cold_seasons.h"
 #include "tests/sim/service/cold_watch.h"
+#include "tests/sim/service/data_set_drill.h"
 #include "tests/sim/service/disaster.h"
 #include "tests/sim/service/faults.h"
 #include "tests/sim/service/grant_watch.h"
@@ -115,6 +116,7 @@ class Simulation {
     if (focus == Focus::kFrozenRelay) return RunRelayDrill(cluster_, InUse().site());
     if (focus == Focus::kLateSync) return RunLateSyncDrill(cluster_, InUse().site());
     if (focus == Focus::kPowerCuts) return RunPowerCutDrill(cluster_, InUse().site());
+    if (focus == Focus::kDataSets) return RunDataSetDrill(cluster_, InUse().site());
     if (focus == Focus::kTimes) return RunTimesDrill(cluster_, InUse().site());
     if (focus == Focus::kReadOnlyDisks) return RunReadOnlyDrill(cluster_, InUse().site());
     if (focus == Focus::kMovedDisks) return RunAdoptionDrill(cluster_, InUse().site());

@@ -43,10 +43,11 @@ namespace cairn::sim::service {
 // kLateSync: late_sync_drill.h.
 // kPowerCuts: power_cut_drill.h.
 // kTimes: times_drill.h.
+// kDataSets: data_set_drill.h.
 // kReadOnlyDisks: read_only_drill.h.
 // kMovedDisks: adoption_drill.h.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions, kLateWriter, kLateSync, kPowerCuts, kTimes, kReadOnlyDisks, kMovedDisks };
-inline constexpr Focus kLastFocus = Focus::kMovedDisks;
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions, kLateWriter, kLateSync, kPowerCuts, kTimes, kReadOnlyDisks, kMovedDisks, kDataSets };
+inline constexpr Focus kLastFocus = Focus::kDataSets;
 
 // The features that meet in a run.
 enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256 };
