@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "client/interrupt.h"
+#include "client/memory_options.h"
 #include "client/thread_credentials.h"
 #include "common/config/default_cluster.h"
 #include "common/escape.h"
@@ -150,6 +151,7 @@ cairn_handle cairn_connect(const char* masters, const cairn_options* options) {
     const ForkDelay delay;
     CAIRN_RETURN_IF_ERROR(CheckFreeDescriptors());
     client::ClientOptions chosen;
+    client::GrowWithCores(&chosen);
     if (options != nullptr) CAIRN_RETURN_IF_ERROR(ApplyOptions(*options, chosen));
     if (masters == nullptr) {
       CAIRN_ASSIGN_OR_RETURN(chosen.masters, DefaultMasters(chosen.identity));

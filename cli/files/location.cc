@@ -6,6 +6,7 @@
 #include "cli/core/config.h"
 #include "cli/core/keyring.h"
 #include "cli/files/job_control.h"
+#include "client/memory_options.h"
 #include "client/thread_credentials.h"
 
 namespace cairn::cli {
@@ -14,6 +15,7 @@ Result<client::Client*> Sessions::Get(const Location& location) {
   auto& slot = open_[location.masters];
   if (slot != nullptr) return slot.get();
   client::ClientOptions options;
+  client::GrowWithCores(&options);
   options.identity = context_.identity;
   options.compress = context_.compress;
   options.brief_leases = context_.brief_leases;

@@ -9,7 +9,7 @@ namespace cairn::client {
 namespace {
 
 constexpr int64_t kHeldTickMs = 20;
-constexpr size_t kMaxHeldPerLane = 1 << 16;  // their bytes are those of the writers' bounded buffers
+constexpr size_t kMaxHeldPerQueue = 1 << 16;  // their bytes are those of the writers' bounded buffers
 
 // A second refusal means that the server lacks the key or the master, and each try sends the data again.
 int64_t RefusalPauseNanos(uint32_t refusals) {
@@ -31,7 +31,7 @@ void CapabilityTransport::Stop() {
   {
     const MutexLock lock(mu_);
     stopped_ = true;
-    for (auto& [key, lane] : lanes_) held.merge(lane.held);
+    for (auto& [key, queue] : queues_) held.merge(queue.held);
   }
   for (auto& [id, request] : held) request.done({StatusCode::kCancelled, "the client is closed"}, {}, {});
 }
@@ -44,14 +44,14 @@ void CapabilityTransport::Call(const net::Peer& peer, wire::MessageType type, ne
   const int64_t now_ns = ports_.clock.NowNanos();
   const bool ordered = wire::IsOrdered(type);
   const MutexLock lock(mu_);
-  Lane& lane = lanes_[{peer.server, ordered}];
-  lane.ordered = ordered;
-  const bool first = !ordered || lane.held.empty();
-  const auto held = lane.held.emplace_hint(
-      lane.held.end(), ++last_id_,
+  Queue& queue = queues_[{peer.server, ordered}];
+  queue.ordered = ordered;
+  const bool first = !ordered || queue.held.empty();
+  const auto held = queue.held.emplace_hint(
+      queue.held.end(), ++last_id_,
       Request{peer, type, std::move(meta), std::move(data), deadline_ns - now_ns, std::move(done)});
-  if (first && TrySend(lane, held, now_ns)) return;
-  if (lane.held.size() > kMaxHeldPerLane) return GiveUp(lane, held);
+  if (first && TrySend(queue, held, now_ns)) return;
+  if (queue.held.size() > kMaxHeldPerQueue) return GiveUp(queue, held);
   held->second.held_ns = now_ns;
   // Ask now rather than when its turn comes, so that one answer serves the whole queue.
   if (wire::Envelope envelope{.meta = held->second.meta.bytes}; !first && !Fill(type, envelope))
@@ -92,14 +92,14 @@ void CapabilityTransport::AskMaster(Request& request) const {
   request.ticket = needs.ok() ? ports_.cache.Want(needs->needs) : 0;
 }
 
-bool CapabilityTransport::TrySend(Lane& lane, Requests::iterator held, int64_t now_ns) {
+bool CapabilityTransport::TrySend(Queue& queue, Requests::iterator held, int64_t now_ns) {
   Request& request = held->second;
   if (now_ns < request.not_before_ns || (request.ticket && !ports_.cache.Answered(*request.ticket)))
     return false;
   wire::MessageType type = request.type;
   net::SharedBytes meta = request.meta;
   if (ports_.mode() == security::Mode::kEnforced) {
-    wire::Envelope envelope{.round = lane.round, .meta = request.meta.bytes};
+    wire::Envelope envelope{.round = queue.round, .meta = request.meta.bytes};
     if (!Fill(type, envelope) && !request.ticket && !stopped_) {
       AskMaster(request);
       return false;
@@ -108,30 +108,30 @@ bool CapabilityTransport::TrySend(Lane& lane, Requests::iterator held, int64_t n
     meta = net::SharedBytes::Own(wire::Encode(envelope));
   }
   ports_.inner.Call(request.peer, type, std::move(meta), request.data, now_ns + request.timeout_ns,
-                    [self = shared_from_this(), &lane, id = held->first, refusals = request.refusals](
+                    [self = shared_from_this(), &queue, id = held->first, refusals = request.refusals](
                         Status status, std::span<const std::byte> reply, net::SharedBytes data) {
                       const bool expired = status.ok() && wire::SaysCapabilityExpired(reply);
-                      if (const Callback done = self->OnReply(lane, id, refusals, expired))
+                      if (const Callback done = self->OnReply(queue, id, refusals, expired))
                         done(std::move(status), reply, std::move(data));
                     });
-  lane.sent.insert(lane.held.extract(held));
+  queue.sent.insert(queue.held.extract(held));
   return true;
 }
 
-Transport::Callback CapabilityTransport::OnReply(Lane& lane, uint64_t id, uint32_t refusals, bool expired) {
+Transport::Callback CapabilityTransport::OnReply(Queue& queue, uint64_t id, uint32_t refusals, bool expired) {
   Requests::node_type finished;  // its buffers are released without the lock
   const MutexLock lock(mu_);
-  auto sent = lane.sent.find(id);
-  if (sent == lane.sent.end() || sent->second.refusals != refusals) return nullptr;
+  auto sent = queue.sent.find(id);
+  if (sent == queue.sent.end() || sent->second.refusals != refusals) return nullptr;
   if (!expired || stopped_) {
-    finished = lane.sent.extract(sent);
+    finished = queue.sent.extract(sent);
     return std::move(finished.mapped().done);
   }
   // The server refuses the rest of this round too, so those replies need not be awaited.
-  ++lane.round;
+  ++queue.round;
   const int64_t now_ns = ports_.clock.NowNanos();
-  for (const auto end = lane.ordered ? lane.sent.end() : std::next(sent); sent != end;) {
-    Request& request = lane.held.insert(lane.sent.extract(sent++)).position->second;
+  for (const auto end = queue.ordered ? queue.sent.end() : std::next(sent); sent != end;) {
+    Request& request = queue.held.insert(queue.sent.extract(sent++)).position->second;
     request.not_before_ns = now_ns + RefusalPauseNanos(++request.refusals);
     request.held_ns = request.held_ns.value_or(now_ns);
     AskMaster(request);
@@ -144,23 +144,23 @@ void CapabilityTransport::SendHeld() {
   const MutexLock lock(mu_);
   if (stopped_) return;
   const int64_t now_ns = ports_.clock.NowNanos();
-  for (auto& [key, lane] : lanes_) {
+  for (auto& [key, queue] : queues_) {
     bool broken = false;  // a change was given up: the later ones must not arrive without it
-    for (auto next = lane.held.begin(); next != lane.held.end();) {
+    for (auto next = queue.held.begin(); next != queue.held.end();) {
       const auto held = next++;
       if (broken || now_ns - held->second.held_ns.value_or(now_ns) >= held->second.timeout_ns) {
-        GiveUp(lane, held);
-        broken = lane.ordered;
-      } else if (!TrySend(lane, held, now_ns) && lane.ordered) {
+        GiveUp(queue, held);
+        broken = queue.ordered;
+      } else if (!TrySend(queue, held, now_ns) && queue.ordered) {
         break;
       }
     }
-    if (!lane.held.empty()) ArmTick();
+    if (!queue.held.empty()) ArmTick();
   }
 }
 
-void CapabilityTransport::GiveUp(Lane& lane, Requests::iterator held) {
-  ports_.executor.Run([request = std::move(lane.held.extract(held).mapped())] {
+void CapabilityTransport::GiveUp(Queue& queue, Requests::iterator held) {
+  ports_.executor.Run([request = std::move(queue.held.extract(held).mapped())] {
     request.done({StatusCode::kResourceExhausted,
                   ToString(request.peer.server) +
                       " needs a fresh capability, but it or this client does not reach the master"},

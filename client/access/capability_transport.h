@@ -49,6 +49,7 @@ class CapabilityTransport final : public Transport, public std::enable_shared_fr
   int64_t ProgressNanos(ServerId server, int64_t called_ns) const override {
     return ports_.inner.ProgressNanos(server, called_ns);
   }
+  bool UsesLanes(ServerId server) const override { return ports_.inner.UsesLanes(server); }
   net::BufferPool& pool() override { return ports_.inner.pool(); }
   void BeginGather(Leaving leaving) override { ports_.inner.BeginGather(leaving); }
   void EndGather() override { ports_.inner.EndGather(); }
@@ -68,7 +69,7 @@ class CapabilityTransport final : public Transport, public std::enable_shared_fr
   };
   using Requests = std::map<uint64_t, Request>;  // in the order of the calls
   // The ordered requests to one server, or all the others.
-  struct Lane {
+  struct Queue {
     bool ordered = false;
     uint32_t round = 0;  // see wire::Envelope
     Requests sent;
@@ -79,16 +80,16 @@ class CapabilityTransport final : public Transport, public std::enable_shared_fr
   bool Fill(wire::MessageType type, wire::Envelope& envelope) const;
   void AskMaster(Request& request) const;
   // Moves a held request to the sent ones, unless it has to wait.
-  bool TrySend(Lane& lane, Requests::iterator held, int64_t now_ns) CAIRN_REQUIRES(mu_);
+  bool TrySend(Queue& queue, Requests::iterator held, int64_t now_ns) CAIRN_REQUIRES(mu_);
   // Whom to pass the reply on to; null if the request is sent again.
-  Callback OnReply(Lane& lane, uint64_t id, uint32_t refusals, bool expired) CAIRN_EXCLUDES(mu_);
+  Callback OnReply(Queue& queue, uint64_t id, uint32_t refusals, bool expired) CAIRN_EXCLUDES(mu_);
   void SendHeld() CAIRN_EXCLUDES(mu_);
-  void GiveUp(Lane& lane, Requests::iterator held) CAIRN_REQUIRES(mu_);
+  void GiveUp(Queue& queue, Requests::iterator held) CAIRN_REQUIRES(mu_);
   void ArmTick() CAIRN_REQUIRES(mu_);
 
   const Ports ports_;
   Mutex mu_;
-  std::map<std::pair<ServerId, bool>, Lane> lanes_
+  std::map<std::pair<ServerId, bool>, Queue> queues_
       CAIRN_GUARDED_BY(mu_);  // never erased: calls refer to them
   uint64_t last_id_ CAIRN_GUARDED_BY(mu_) = 0;
   bool tick_armed_ CAIRN_GUARDED_BY(mu_) = false;

@@ -56,8 +56,9 @@ struct ClientParts {
   ServiceRules service_rules;
 };
 
-// What Client::Connect uses. Only the simulator passes `rules`.
-Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* clock,
-                                    ServiceRules rules = {});
+// What Client::Connect uses. Only the simulator passes `rules`, and `fixed_lanes`, which are used at any
+// rate.
+Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* clock, ServiceRules rules = {},
+                                    std::optional<unsigned> fixed_lanes = {});
 
 }  // namespace cairn::client

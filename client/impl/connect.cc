@@ -24,6 +24,7 @@
 #include "common/memory_limit.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
+#include "common/net/lanes.h"
 
 namespace cairn::client {
 namespace {
@@ -44,6 +45,7 @@ struct DataPath {
   ~DataPath() {
     if (relay != nullptr) relay->Stop();
     if (transport != nullptr) transport->Stop();
+    if (client != nullptr) client->StopLanes();
     // Requests under way call back into the files: these are gone by now, and the loop stops before what it
     // calls.
     loop.Stop();
@@ -88,7 +90,7 @@ std::string DefaultName() {
 
 }  // namespace
 
-Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* clock, ServiceRules rules) {
+Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* clock, ServiceRules rules, std::optional<unsigned> fixed_lanes) {
   auto path = std::make_shared<DataPath>(options);
   ClientParts parts;
   parts.options = options;
@@ -120,10 +122,14 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
   parts.service_rules = rules;
   parts.clock = clock;
   parts.keep_alive = path;
-  parts.make_data_path = [raw = path.get(), clock, rules, options = parts.options, host_id = parts.host_id](
+  parts.make_data_path = [raw = path.get(), clock, rules, fixed_lanes, options = parts.options, host_id = parts.host_id](
                              const std::string& cluster_id, MasterPort* master, int64_t write_timeout_ms) {
     net::DataClientOptions data_options;
-    data_options.pooled_receive_bytes = WithinMemory(data_options.pooled_receive_bytes, 16);
+    data_options.pooled_receive_bytes = WithinMemory(std::max(data_options.pooled_receive_bytes, 4 * options.window_bytes), 16);
+    data_options.max_outstanding_bytes = std::max(data_options.max_outstanding_bytes, 2 * options.dirty_limit_bytes);
+    data_options.lanes = fixed_lanes ? *fixed_lanes : net::DefaultLanes();
+    data_options.lanes_at_any_rate = fixed_lanes.has_value();
+    data_options.replace_failed_lanes = rules.Hold(ServiceRule::kFailedLaneIsReplaced);
     Uuid::Parse(cluster_id, &data_options.cluster);
     data_options.name = options.name;
     data_options.security = raw->keyring;
@@ -149,6 +155,9 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
                     .counters = &raw->counters};
     raw->context.options.window_bytes = options.window_bytes;
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;
+    // A healthy member may be several windows behind.
+    uint64_t& laggard_bytes = raw->context.options.laggard_bytes;
+    laggard_bytes = std::max(laggard_bytes, std::min(8 * options.window_bytes, options.dirty_limit_bytes / 2));
     SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
     raw->context.options.rack = PlaceName(options.rack, "CAIRN_RACK");
@@ -158,7 +167,7 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
     raw->relay = std::make_shared<RelaySender>(
         RelaySender::Ports{raw->counters, *clock, raw->servers, *raw->transport, raw->scheduler,
                            [host_id](const ServerEntry& server) { return IsRemote(server, host_id); }, Uuid::Random().low,
-                           raw->context.options.laggard_timeout_ms, rules});
+                           raw->context.options.laggard_timeout_ms, rules, static_cast<int64_t>(laggard_bytes / 4)});
     raw->context.relay = raw->relay.get();
     if (rules.Hold(ServiceRule::kRollBackIsTold)) raw->context.unsynced = &raw->unsynced;
     raw->ahead_context = {raw->transport.get(), &raw->servers, clock, &raw->counters, raw->context.options};

@@ -22,7 +22,8 @@ class Transport {
 
   virtual ~Transport() = default;
   // Called with locks held. `done` runs exactly once, never inside the call, and does not block. Requests to
-  // one server arrive in the order of the calls.
+  // one server arrive in the order of the calls, except pushed payloads and large reads of sealed chunks,
+  // whose callbacks may run side by side.
   virtual void Call(const net::Peer& peer, wire::MessageType type, net::SharedBytes meta,
                     net::SharedBytes data, int64_t deadline_ns, Callback done) = 0;
   // Called without locks. May always answer kNotTried.
@@ -31,6 +32,7 @@ class Transport {
   virtual Load Outstanding(ServerId server) const = 0;
   // A transport that delivers whole messages has no progress to report.
   virtual int64_t ProgressNanos(ServerId server, int64_t called_ns) const { return 0; }
+  virtual bool UsesLanes(ServerId server) const { return false; }
   virtual net::BufferPool& pool() = 0;
 
   // Batches the calls that this thread makes in its scope, in which it never waits.
@@ -66,6 +68,7 @@ class NetTransport final : public Transport {
   int64_t ProgressNanos(ServerId server, int64_t called_ns) const override {
     return client_->ProgressNanos(server, called_ns);
   }
+  bool UsesLanes(ServerId server) const override { return client_->UsesLanes(server); }
   net::BufferPool& pool() override { return client_->pool(); }
 
  private:

@@ -1,7 +1,7 @@
 // Turns relaying off while the servers' network, not the client's link, is the bottleneck.
 //
 // Payloads queue in front of the bottleneck. If they spend longer between relay and target than on the
-// way to the relay, fan-out is tried, and kept for a while if it sustains the rate. A client whose own link
+// way to the relay, fan-out is tried, and kept for a while if it raises the rate. A client whose own link
 // is full never pays for such a trial.
 //
 // Thread-safety: none.
@@ -21,6 +21,7 @@ class FanOutSwitch {
  private:
   struct Period {
     int64_t since_ns = 0;
+    bool first = false;  // after a pause, or of a trial: its rate says little
     uint64_t bytes = 0;
     int64_t to_relay_ns = 0;  // sums over the payloads
     int64_t onward_ns = 0;
@@ -31,6 +32,7 @@ class FanOutSwitch {
   Period period_;
   bool fan_out_ = false;
   double relayed_rate_ = 0;  // before fan-out began
+  int64_t last_payload_ns_ = 0;
   int64_t next_trial_ns_ = 0;
 };
 

@@ -37,21 +37,29 @@ RelaySender::Route RelaySender::Send(std::span<const ServerId> members, const ne
   const ServerId relay = chooser_.Choose(route.members, Now());
   if (!relay) return {};
   route.token = {ports_.token_prefix, ++last_number_};
-  const auto expect = net::SharedBytes::Own(wire::Encode(wire::ExpectRequest{route.token}));
-  for (const ServerId member : route.members) {
-    caller_.Call(member, wire::MessageType::kExpect, expect, {}, ports_.timeout_ms,
-                 ReplyTo(&RelaySender::OnReceipt, member, route.token));
-  }
+  for (const ServerId member : route.members) Expect(member, route.token);
   ports_.counters.bytes_relayed += payload.size();
   Start(route.token, payload, relay, route.members);
   return route;
+}
+
+Uuid RelaySender::SendByLane(ServerId member, const net::SharedBytes& payload) {
+  constexpr size_t kWorthTwoMoreRequests = 256U << 10;
+  if (payload.size() < kWorthTwoMoreRequests || !ports_.transport.UsesLanes(member)) return {};
+  const std::optional<ServerEntry> entry = ports_.servers.Find(member);
+  if (!entry || !entry->relays) return {};
+  const MutexLock lock(mu_);
+  const Uuid token{ports_.token_prefix, ++last_number_};
+  Expect(member, token);
+  Push(member, {token}, payload);
+  return token;
 }
 
 bool RelaySender::KeepUp(std::span<const ServerId> members) {
   const MutexLock lock(mu_);
   int64_t behind_bytes = 0;
   for (const ServerId member : members) behind_bytes = std::max(behind_bytes, chooser_.behind_bytes(member));
-  return behind_bytes < kMaxBehindBytes;
+  return behind_bytes < ports_.max_behind_bytes;
 }
 
 void RelaySender::Stop() {
@@ -65,14 +73,13 @@ bool RelaySender::Eligible(ServerId server) {
   if (!entry || !entry->relays) return false;
   const auto [remote, first] = remote_.try_emplace(entry->address);
   if (first) remote->second = ports_.is_remote(*entry);
-  return remote->second && chooser_.behind_bytes(server) < kMaxBehindBytes;
+  return remote->second && chooser_.behind_bytes(server) < ports_.max_behind_bytes;
 }
 
 void RelaySender::Start(Uuid token, const net::SharedBytes& payload, ServerId relay,
                         std::vector<ServerId> members) {
   std::erase(members, relay);
-  Delivery delivery{
-      .token = token, .payload = payload, .relay = relay, .number = ++last_number_, .sent_ns = Now()};
+  Delivery delivery{.token = token, .payload = payload, .relay = relay, .sent_ns = Now()};
   for (const ServerId target : members) delivery.waits.push_back({target});
   Keep(std::move(delivery));
   Push(relay, {token, std::move(members)}, payload);
@@ -129,6 +136,21 @@ void RelaySender::ReplaceRelay(ServerId relay) {
   }
 }
 
+void RelaySender::Expect(ServerId server, Uuid token) {
+  expected_[{server, token}] = false;
+  caller_.Call(server, wire::MessageType::kExpect,
+               net::SharedBytes::Own(wire::Encode(wire::ExpectRequest{token})), {}, ports_.timeout_ms,
+               ReplyTo(&RelaySender::OnReceipt, server, token));
+}
+
+// A payload on a lane can overtake its kExpect, and a server without room drops it unclaimed. If the server
+// has kept it, the cancellation comes after the claim and does nothing.
+void RelaySender::CancelUnclaimed() {
+  for (auto& [key, pushed] : expected_) {
+    if (std::exchange(pushed, false)) Cancel(key.first, key.second);
+  }
+}
+
 void RelaySender::Push(ServerId server, const wire::PushRequest& request, net::SharedBytes payload) {
   caller_.Call(server, wire::MessageType::kPush, net::SharedBytes::Own(wire::Encode(request)),
                std::move(payload), ports_.timeout_ms, ReplyTo(&RelaySender::OnPushed, server, request.token));
@@ -164,6 +186,10 @@ void RelaySender::OnPushed(const Reply& reply) {
     Cancel(reply.server, reply.token);
     return ReplaceRelay(reply.server);
   }
+  if (const auto waits = expected_.find({reply.server, reply.token}); waits != expected_.end()) {
+    waits->second = true;
+    ArmTick();
+  }
   const auto found = deliveries_.find(reply.token);
   if (found == deliveries_.end() || found->second.relay != reply.server) return;
   Delivery delivery = Take(reply.token);
@@ -177,15 +203,18 @@ void RelaySender::OnPushed(const Reply& reply) {
 }
 
 void RelaySender::OnReceipt(const Reply& reply) {
+  expected_.erase({reply.server, reply.token});
   if (reply.status.code() == StatusCode::kTimeout) Cancel(reply.server, reply.token);
   if (!deliveries_.contains(reply.token)) return;
   Delivery delivery = Take(reply.token);
   if (EndWait(delivery.waits, reply.server) && reply.status.ok()) {
     const int64_t now = Now();
-    receipts_[{delivery.relay, reply.server}] = {delivery.number, now};
+    receipts_[{delivery.relay, reply.server}].Note(delivery.sent_ns, now);
     if (!std::exchange(delivery.forwarded, true)) {
       chooser_.OnRelayed(delivery.relay, now - delivery.sent_ns, now);
-      const int64_t accepted_ns = delivery.accepted_ns == 0 ? now : delivery.accepted_ns;
+      // If the relay's own receipt is late too, receipts wait for the servers' disks, not for their network.
+      const bool received = delivery.accepted_ns != 0 && !expected_.contains({delivery.relay, reply.token});
+      const int64_t accepted_ns = received ? delivery.accepted_ns : now;
       fan_out_.OnRelayed(accepted_ns - delivery.sent_ns, now - accepted_ns);
     }
   }
@@ -202,7 +231,7 @@ void RelaySender::OnProbed(const Reply& reply) {
 
 void RelaySender::ArmTick() {
   if (!ports_.rules.Hold(ServiceRule::kStalledRelayIsReplaced)) return;
-  if (deliveries_.empty() || std::exchange(tick_armed_, true)) return;
+  if (std::exchange(tick_armed_, true)) return;
   ports_.executor.RunAfter(kRelayTickMs, [self = shared_from_this()] { self->Tick(); });
 }
 
@@ -210,6 +239,7 @@ void RelaySender::Tick() {
   const MutexLock lock(mu_);
   if (stopped_) return;
   tick_armed_ = false;
+  CancelUnclaimed();
   const int64_t now = Now();
   std::set<ServerId> stalled_relays;
   std::vector<std::pair<Uuid, ServerId>> stalled_targets;
@@ -239,16 +269,14 @@ void RelaySender::Tick() {
               ports_.servers.Describe(relay));
     ReplaceRelay(relay);
   }
-  ArmTick();
+  if (!deliveries_.empty()) ArmTick();
 }
 
 int64_t RelaySender::ProgressNanos(const Delivery& delivery, ServerId target) {
   if (delivery.accepted_ns == 0)
     return std::max(delivery.sent_ns, caller_.ProgressNanos(delivery.relay, delivery.sent_ns));
-  // A relay forwards in order: an earlier payload that arrives is progress, a later one means that this is
-  // lost.
-  const Receipt& last = receipts_[{delivery.relay, target}];
-  return std::max(delivery.accepted_ns, last.number < delivery.number ? last.at_ns : 0);
+  // Whatever may have reached the relay before this payload may be queued in front of it.
+  return std::max(delivery.accepted_ns, receipts_[{delivery.relay, target}].Latest(delivery.accepted_ns));
 }
 
 // Progress after this time does not count. A relay behind a failing link could otherwise hold up healthy

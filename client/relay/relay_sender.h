@@ -26,6 +26,7 @@
 #include "client/relay/relay_chooser.h"
 #include "client/relay/stall_detector.h"
 #include "common/mutex.h"
+#include "common/net/progress_log.h"
 #include "common/service_rules.h"
 #include "common/wire/relay.h"
 
@@ -44,6 +45,8 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
     uint64_t token_prefix = 0;                          // random: keeps the tokens of clients apart
     int64_t timeout_ms = 0;                             // of a request without progress
     ServiceRules rules;
+    // Nothing more is relayed to a member that is this far behind. The files' windows bound the rest.
+    int64_t max_behind_bytes = 16 << 20;
   };
   struct Route {
     Uuid token;
@@ -52,12 +55,14 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
 
   // Below this size the extra hop costs more than the copies.
   static constexpr size_t kMinBytes = 32u << 10;
-  // Nothing more is relayed to a member that is this far behind. The files' windows bound the rest.
-  static constexpr int64_t kMaxBehindBytes = 16 << 20;
 
   explicit RelaySender(Ports ports);
 
   Route Send(std::span<const ServerId> members, const net::SharedBytes& payload);
+  // For a member outside the route: sends a large payload by a lane. Returns its token, or zero if it is
+  // better sent with the mutation.
+  Uuid SendByLane(ServerId member, const net::SharedBytes& payload);
+  int64_t max_behind_bytes() const { return ports_.max_behind_bytes; }
   // Whether no member is too far behind.
   bool KeepUp(std::span<const ServerId> members);
   // Later replies and timers do nothing.
@@ -69,15 +74,10 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
     Uuid token;
     net::SharedBytes payload;
     ServerId relay;
-    uint64_t number = 0;  // in the order of sending
     int64_t sent_ns = 0;
     int64_t accepted_ns = 0;  // when the relay answered; 0: not yet
     bool forwarded = false;   // some target has it
     std::vector<StallDetector::Wait> waits;
-  };
-  struct Receipt {
-    uint64_t number = 0;
-    int64_t at_ns = 0;
   };
   struct Reply {
     ServerId server;
@@ -97,6 +97,8 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
   void SendDirectly(Uuid token, ServerId target) CAIRN_REQUIRES(mu_);
   void ReplaceRelay(ServerId relay) CAIRN_REQUIRES(mu_);
 
+  void Expect(ServerId server, Uuid token) CAIRN_REQUIRES(mu_);
+  void CancelUnclaimed() CAIRN_REQUIRES(mu_);
   void Push(ServerId server, const wire::PushRequest& request, net::SharedBytes payload) CAIRN_REQUIRES(mu_);
   void Probe(ServerId server) CAIRN_REQUIRES(mu_);
   void Cancel(ServerId server, Uuid token) CAIRN_REQUIRES(mu_);
@@ -119,8 +121,10 @@ class RelaySender : public std::enable_shared_from_this<RelaySender> {
   FanOutSwitch fan_out_ CAIRN_GUARDED_BY(mu_);
   StallDetector stalls_ CAIRN_GUARDED_BY(mu_);
   std::map<Uuid, Delivery> deliveries_ CAIRN_GUARDED_BY(mu_);
-  std::map<std::pair<ServerId, ServerId>, Receipt> receipts_
-      CAIRN_GUARDED_BY(mu_);                                  // the last, by relay and target
+  // By relay and target.
+  std::map<std::pair<ServerId, ServerId>, net::ProgressLog> receipts_ CAIRN_GUARDED_BY(mu_);
+  // Unanswered kExpect requests, and whether that server has answered a push of their payload.
+  std::map<std::pair<ServerId, Uuid>, bool> expected_ CAIRN_GUARDED_BY(mu_);
   std::map<std::string, bool> remote_ CAIRN_GUARDED_BY(mu_);  // by address
   uint64_t last_number_ CAIRN_GUARDED_BY(mu_) = 0;
   bool tick_armed_ CAIRN_GUARDED_BY(mu_) = false;

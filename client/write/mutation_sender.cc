@@ -58,7 +58,7 @@ MutationSender::MutationSender(InodeId inode, const FileDataOptions& options, Da
 void MutationSender::SendReady(ChunkState& chunk) {
   // Without slack the member that confirms last would get each mutation later, and so a copy of its own.
   const bool in_step = relaying_ && relay_->KeepUp(chunk.writer->config().members);
-  std::vector<ChunkWriter::Send> sends = chunk.writer->TakeSends(in_step ? RelaySender::kMaxBehindBytes : 0);
+  std::vector<ChunkWriter::Send> sends = chunk.writer->TakeSends(in_step ? relay_->max_behind_bytes() : 0);
   if (!std::ranges::is_sorted(sends, {}, &ChunkWriter::Send::seq))
     std::ranges::stable_sort(sends, {}, &ChunkWriter::Send::seq);
   for (auto first = sends.begin(); first != sends.end();) {
@@ -71,7 +71,8 @@ void MutationSender::SendReady(ChunkState& chunk) {
 void MutationSender::SendTogether(ChunkState& chunk, std::span<const ChunkWriter::Send> sends) {
   const LoggedMutation& logged = chunk.log.Submitted(sends.front().seq);
   RelaySender::Route route;
-  if (relay_ != nullptr && logged.data.size() >= RelaySender::kMinBytes) {
+  const bool bulk = relay_ != nullptr && logged.data.size() >= RelaySender::kMinBytes;
+  if (bulk) {
     std::vector<ServerId> members;
     for (const ChunkWriter::Send& send : sends) {
       if (!chunk.held_sends.contains(send.server)) members.push_back(send.server);
@@ -80,8 +81,13 @@ void MutationSender::SendTogether(ChunkState& chunk, std::span<const ChunkWriter
     relaying_ = relaying_ || !route.members.empty();
   }
   for (const ChunkWriter::Send& send : sends) {
-    if (std::ranges::count(route.members, send.server) != 0) {
-      SendMutation(chunk, send, logged, route.token);
+    Uuid token = std::ranges::count(route.members, send.server) != 0 ? route.token : Uuid{};
+    // A server without room drops a pushed payload, but makes a mutation that carries it wait.
+    if (bulk && !token && !chunk.held_sends.contains(send.server) &&
+        !chunk.sends_taken_back.Find(send.server))
+      token = relay_->SendByLane(send.server, logged.data);
+    if (token) {
+      SendMutation(chunk, send, logged, token);
     } else {
       Send(chunk, send);
     }

@@ -10,6 +10,7 @@
 #include "common/net/blocking_calls.h"
 #include "common/net/buffer_pool.h"
 #include "common/net/event_loop.h"
+#include "common/net/lanes.h"
 #include "common/net/resolver.h"
 #include "common/net/server_link.h"
 
@@ -63,6 +64,19 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
     }
   }
 
+  Lanes& lanes() { return *lanes_; }
+
+  bool UsesLanes(ServerId server) {
+    const std::shared_ptr<ServerLink> link = Find(server);
+    return link && lanes_->Serve(*link);
+  }
+
+  void CallBulk(const Peer& peer, Lanes::Request call) {
+    call.ordered = Find(peer.server);
+    if (call.ordered && call.ordered->peer().address == peer.address && lanes_->TryCall(call)) return;
+    Enqueue({peer, call.type, std::move(call.meta), std::move(call.data), call.timing, std::move(call.done)});
+  }
+
   void SendGathered(bool may_send_here) {
     bool small = false;
     {
@@ -105,9 +119,9 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
 
   void Disconnect(ServerId server, const std::string& reason) {
     const std::shared_ptr<ServerLink> link = Find(server);
-    if (link)
-      link->Reset(
-          Status(StatusCode::kCancelled, "connection to " + ToString(server) + " given up: " + reason));
+    const Status why(StatusCode::kCancelled, "connection to " + ToString(server) + " given up: " + reason);
+    lanes_->Reset(server, why);
+    if (link) link->Reset(why);
   }
 
   void Close() {
@@ -200,7 +214,7 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
       std::shared_ptr<ServerLink>& slot = links_[KeyOf(peer)];
       if (slot && slot->peer().address == peer.address) return slot;
       old = std::move(slot);
-      slot = link = std::make_shared<ServerLink>(loop_, options_, peer, resolver_, pool_);
+      slot = link = std::make_shared<ServerLink>(loop_, options_, peer, resolver_, pool_, moved_);
     }
     if (old) {
       // Inside a Call no callback may run.
@@ -216,6 +230,8 @@ class DataClient::Impl : public std::enable_shared_from_this<Impl> {
   DataClientOptions options_;  // the cluster changes, on the loop's thread only
   const std::shared_ptr<Resolver> resolver_ = std::make_shared<Resolver>();
   const std::shared_ptr<BufferPool> pool_;
+  const ServerLink::ByteCount moved_ = std::make_shared<std::atomic<uint64_t>>(0);
+  const std::shared_ptr<Lanes> lanes_ = std::make_shared<Lanes>(loop_, options_, moved_);
   BlockingCalls blocking_;
   std::atomic<bool> sweeping_{false};  // a sweep of its idle connections is due
   bool closed_ = false;                // of the loop's thread
@@ -234,6 +250,7 @@ DataClient::DataClient(EventLoop* loop, DataClientOptions options)
     : impl_(std::make_shared<Impl>(loop, std::move(options))) {}
 
 DataClient::~DataClient() {
+  StopLanes();
   EventLoop* loop = impl_->loop();
   if (loop->InLoopThread() || !loop->Running()) {
     impl_->Close();
@@ -260,6 +277,15 @@ void DataClient::Call(const Peer& peer, wire::MessageType type, SharedBytes meta
   const int64_t now = impl_->loop()->clock()->NowNanos();
   impl_->Enqueue({peer, type, std::move(meta), std::move(data), {now, deadline_ns - now}, std::move(done)});
 }
+
+void DataClient::CallBulk(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns, Callback done) {
+  const int64_t now = impl_->loop()->clock()->NowNanos();
+  impl_->CallBulk(peer, {nullptr, type, std::move(meta), std::move(data), {now, deadline_ns - now}, std::move(done)});
+}
+
+bool DataClient::UsesLanes(ServerId server) const { return impl_->UsesLanes(server); }
+
+void DataClient::StopLanes() { impl_->lanes().Stop(); }
 
 DataClient::Outcome DataClient::CallBlocking(
     const Peer& peer, wire::MessageType type, std::span<const std::byte> meta, int64_t timeout_ms,

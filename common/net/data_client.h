@@ -64,6 +64,9 @@ struct DataClientOptions {
   // If set, connections offer compression and count it here. Servers that accept compress their replies, and get
   // the compressed form of payloads that have one (compressor.h). Must outlive the client.
   CompressionCounters* compression = nullptr;
+  unsigned lanes = 0;                // threads for CallBulk, at most; see DefaultLanes in lanes.h
+  bool lanes_at_any_rate = false;    // for tests
+  bool replace_failed_lanes = true;  // false only in a canary
 
   bool NeedsTls() const { return security != nullptr && security->mode() == cairn::security::Mode::kEnforced; }
 };
@@ -85,6 +88,13 @@ class DataClient {
   // a full link or a slow disk never fails it. Time in which this process was stopped does not count.
   void Call(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns,
             Callback done);
+
+  // The same for a request that needs no order and may arrive twice. While data moves fast it takes one of several other connections
+  // (lanes.h), and the callback runs on that lane's thread.
+  void CallBulk(const Peer& peer, wire::MessageType type, SharedBytes meta, SharedBytes data, int64_t deadline_ns, Callback done);
+  bool UsesLanes(ServerId server) const;
+  // No callback runs on a lane afterwards. For owners that stop the loop before they destroy this. Not from a callback.
+  void StopLanes();
 
   // In its scope the calls of this thread are gathered; at its end they leave together, and are sent by this thread itself if they
   // are small and the loop is idle, which saves waking it. No callback runs meanwhile. Let go of locks that callbacks take before the

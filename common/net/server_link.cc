@@ -55,23 +55,30 @@ class ServerLink::Connecting final : public FdHandler {
 };
 
 ServerLink::ServerLink(EventLoop* loop, const DataClientOptions& options, Peer peer,
-                       std::shared_ptr<Resolver> resolver, std::shared_ptr<BufferPool> pool)
+                       std::shared_ptr<Resolver> resolver, std::shared_ptr<BufferPool> pool, ByteCount moved)
     : loop_(loop),
       options_(options),
       peer_(std::move(peer)),
       resolver_(std::move(resolver)),
-      pool_(std::move(pool)) {}
+      pool_(std::move(pool)),
+      moved_(std::move(moved)) {}
 
 ServerLink::~ServerLink() = default;
+
+std::shared_ptr<ServerLink> ServerLink::Beside(EventLoop* loop) const {
+  auto link = std::make_shared<ServerLink>(loop, options_, Peer{peer_.server, reached_at()}, resolver_, pool_, moved_);
+  link->shared_ = shared_;
+  return link;
+}
 
 Status ServerLink::Name(const Status& why) const {
   return why.WithContext((peer_.server ? ToString(peer_.server) : "chunkserver") + " at " + peer_.address);
 }
 
 DataClient::Load ServerLink::load() const {
-  return {.requests = outstanding_requests_.load(),
-          .bytes = outstanding_bytes_.load(),
-          .smoothed_rtt_ns = smoothed_rtt_ns_.load(),
+  return {.requests = shared_->outstanding_requests.load(),
+          .bytes = shared_->outstanding_bytes.load(),
+          .smoothed_rtt_ns = shared_->smoothed_rtt_ns.load(),
           .connected = ready_.load()};
 }
 
@@ -94,10 +101,10 @@ void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data
   // What was given up after its deadline may still be queued: it counts as well.
   const size_t queued = connection_ ? connection_->queued_bytes() : 0;
   if (requests_.size() >= options_.max_outstanding_requests ||
-      std::max(outstanding_bytes_.load(), queued) + bytes > options_.max_outstanding_bytes) {
+      std::max(shared_->outstanding_bytes.load(), queued) + bytes > options_.max_outstanding_bytes) {
     return FailSoon(std::move(done), Name(Status(StatusCode::kResourceExhausted,
                                                  std::to_string(requests_.size()) + " requests with " +
-                                                     std::to_string(outstanding_bytes_.load()) +
+                                                     std::to_string(shared_->outstanding_bytes.load()) +
                                                      " bytes are outstanding already")));
   }
   if (state_ == State::kIdle && Now() < backoff_until_ns_) {
@@ -107,8 +114,8 @@ void ServerLink::Call(wire::MessageType type, SharedBytes meta, SharedBytes data
   Request& request = requests_[id];
   const int64_t deadline_ns = timing.called_ns + timing.timeout_ns;
   request = {type, std::move(meta), std::move(data), bytes, timing, deadline_ns, 0, std::move(done)};
-  outstanding_requests_.fetch_add(1);
-  outstanding_bytes_.fetch_add(bytes);
+  shared_->outstanding_requests.fetch_add(1);
+  shared_->outstanding_bytes.fetch_add(bytes);
   deadlines_.emplace(deadline_ns, id);
   ArmTick();
   if (state_ == State::kReady && connection_->tls() == nullptr && options_.NeedsTls()) state_ = State::kDraining;
@@ -307,8 +314,9 @@ void ServerLink::OnFrame(FrameConnection& connection, Frame frame) {
     return Reset(Name(Status(StatusCode::kMalformed, "the peer sent a reply to what was not asked")));
   }
   const int64_t took = now - found->second.sent_ns;
-  const int64_t before = smoothed_rtt_ns_.load();
-  smoothed_rtt_ns_ = before == 0 ? took : before + (took - before) / 8;
+  const int64_t before = shared_->smoothed_rtt_ns.load();
+  shared_->smoothed_rtt_ns = before == 0 ? took : before + (took - before) / 8;
+  moved_->fetch_add(found->second.bytes + frame.data.size(), std::memory_order_relaxed);
   Complete(frame.header.request_id, Status::Ok(), frame.meta, std::move(frame.data));
 }
 
@@ -356,8 +364,8 @@ void ServerLink::Complete(uint64_t id, const Status& status, std::span<const std
   Request request = std::move(found->second);
   requests_.erase(found);
   deadlines_.erase({request.deadline_ns, id});
-  outstanding_requests_.fetch_sub(1);
-  outstanding_bytes_.fetch_sub(request.bytes);
+  shared_->outstanding_requests.fetch_sub(1);
+  shared_->outstanding_bytes.fetch_sub(request.bytes);
   request.done(status, meta, std::move(data));
 }
 
@@ -388,7 +396,7 @@ void ServerLink::OnTick() {
 }
 
 void ServerLink::SampleProgress(int64_t now) {
-  if (const auto called_ns = meter_.Sample(connection_->UnackedBytes())) progress_.Note(*called_ns, now);
+  if (const auto called_ns = meter_.Sample(connection_->UnackedBytes())) shared_->progress.Note(*called_ns, now);
   const int64_t received_ns = connection_->last_received_ns();
   if (std::exchange(sampled_received_ns_, received_ns) != received_ns) {
     if (const auto id = connection_->arriving_id()) NoteReplyBytes(*id, now);
@@ -399,7 +407,7 @@ void ServerLink::SampleProgress(int64_t now) {
 void ServerLink::NoteReplyBytes(uint64_t id, int64_t now) {
   // The reply to a request that was given up still has to pass before those to later ones.
   const auto next = requests_.lower_bound(id);
-  if (next != requests_.end()) progress_.Note(next->second.timing.called_ns, now);
+  if (next != requests_.end()) shared_->progress.Note(next->second.timing.called_ns, now);
 }
 
 void ServerLink::ExpireRequests(int64_t now) {
@@ -407,7 +415,7 @@ void ServerLink::ExpireRequests(int64_t now) {
   while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
     const uint64_t id = deadlines_.begin()->second;
     Request& request = requests_.at(id);
-    const int64_t progress_ns = std::max({request.sent_ns, resumed_ns_, progress_.Latest(request.timing.called_ns)});
+    const int64_t progress_ns = std::max({request.sent_ns, resumed_ns_, shared_->progress.Latest(request.timing.called_ns)});
     if (now - progress_ns < request.timing.timeout_ns) {
       deadlines_.erase(deadlines_.begin());
       request.deadline_ns = progress_ns + request.timing.timeout_ns;

@@ -5,7 +5,7 @@
 //                       \--failed--> backoff (calls fail at once) --time--> idle
 //   ready in plaintext --security is enforced--> draining (calls wait) --all answered--> connecting
 //
-// Thread-safety: everything on the loop's thread, except load(), ProgressNanos() and reached_at().
+// Thread-safety: everything on the loop's thread, except load(), ProgressNanos(), reached_at() and Beside().
 #pragma once
 
 #include <atomic>
@@ -29,9 +29,18 @@ namespace cairn::net {
 
 class ServerLink final : public FrameConnection::Owner, public std::enable_shared_from_this<ServerLink> {
  public:
+  // Of answered requests and their replies.
+  using ByteCount = std::shared_ptr<std::atomic<uint64_t>>;
+
   ServerLink(EventLoop* loop, const DataClientOptions& options, Peer peer, std::shared_ptr<Resolver> resolver,
-             std::shared_ptr<BufferPool> pool);
+             std::shared_ptr<BufferPool> pool, ByteCount moved);
   ~ServerLink() override;
+
+  // One more link to where the server greeted last. The two share their load, their limits and their progress: a request on one may
+  // wait for a payload on the other.
+  std::shared_ptr<ServerLink> Beside(EventLoop* loop) const;
+  bool IsBeside(const ServerLink& other) const { return shared_ == other.shared_ && peer_.address == other.reached_at(); }
+  bool idle() const { return requests_.empty(); }
 
   struct Timing {
     int64_t called_ns = 0;
@@ -44,7 +53,7 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
 
   const Peer& peer() const { return peer_; }
   DataClient::Load load() const;
-  int64_t ProgressNanos(int64_t called_ns) const { return progress_.Latest(called_ns); }
+  int64_t ProgressNanos(int64_t called_ns) const { return shared_->progress.Latest(called_ns); }
   // The numeric address at which the server greeted last; empty: it never did.
   std::string reached_at() const;
 
@@ -96,6 +105,7 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   const Peer peer_;
   const std::shared_ptr<Resolver> resolver_;
   const std::shared_ptr<BufferPool> pool_;
+  const ByteCount moved_;
 
   State state_ = State::kIdle;
   uint64_t attempt_ = 0;  // answers to earlier attempts are ignored
@@ -117,11 +127,14 @@ class ServerLink final : public FrameConnection::Owner, public std::enable_share
   int64_t resumed_ns_ = 0;   // when this process last continued after a stop
   int64_t sampled_received_ns_ = 0;
   SendMeter meter_;
-  ProgressLog progress_;
 
-  std::atomic<size_t> outstanding_requests_{0};
-  std::atomic<size_t> outstanding_bytes_{0};
-  std::atomic<int64_t> smoothed_rtt_ns_{0};
+  struct Shared {
+    ProgressLog progress;
+    std::atomic<size_t> outstanding_requests{0};
+    std::atomic<size_t> outstanding_bytes{0};
+    std::atomic<int64_t> smoothed_rtt_ns{0};
+  };
+  std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
   std::atomic<bool> ready_{false};
   mutable std::mutex mu_;
   std::string reached_at_;  // guarded by mu_

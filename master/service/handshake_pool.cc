@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <thread>
 
+#include "common/cpu_limit.h"
+
 namespace cairn::master {
 namespace {
 
@@ -19,7 +21,7 @@ bool PeerHasLeft(const net::Socket& socket) {
 }  // namespace
 
 HandshakePool::HandshakePool(net::EventLoop* home) : home_(home) {
-  while (threads_.size() < std::clamp(std::thread::hardware_concurrency() / 2, 1U, 16U))
+  while (threads_.size() < std::clamp(UsableCores() / 2, 1U, 16U))
     threads_.emplace_back("handshake", home->clock());
 }
 

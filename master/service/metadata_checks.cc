@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/cpu_limit.h"
 #include "common/mutex.h"
 #include "master/admin/repair_metadata_op.h"
 #include "master/runtime/event_queue.h"
@@ -59,7 +60,7 @@ void CheckTogether(WorkerPool& pool, size_t threads, size_t ranges, const std::f
 // Half of the processors stay free for clients.
 MetadataChecks::MetadataChecks(const Deps& deps)
     : deps_(deps),
-      threads_(std::clamp(std::thread::hardware_concurrency() / 2, 2U, 8U)),
+      threads_(std::clamp(UsableCores() / 2, 2U, 8U)),
       checkers_("fsck-range", WorkerPool::OnDemand{threads_ - 1}) {}
 
 void MetadataChecks::Expire() {

@@ -1,6 +1,6 @@
 # Both sides of relayed writes: client/relay and chunkserver/relay.
 cairn_test(relay_test
-  SOURCES relay_gate_test.cc relay_network.cc relay_sender_test.cc
+  SOURCES lane_payload_test.cc relay_gate_test.cc relay_network.cc relay_sender_test.cc
   DEPS cairn_client_relay cairn_chunkserver_relay)
 cairn_test(relayed_file_test
   SOURCES relayed_file_test.cc

@@ -133,7 +133,7 @@ void Connection::Transmit(Segment segment) {
 void Connection::Pump() {
   World& world = network_.world_;
   const bool powerless = network_.machines_[node_].powerless == world.Incarnation(node_);
-  const bool held_up = powerless || world.IsCut(peer(), node_);
+  const bool held_up = powerless || world.IsCut(peer(), node_) || world.now() < stalled_until_ms_;
   if (powerless && peer_->closed_) arriving_.clear();
   while (!held_up && !arriving_.empty() && arriving_.front().at_ms <= world.now()) {
     Segment segment = std::move(arriving_.front());
@@ -204,10 +204,15 @@ void Network::PowerGone(NodeId node) {
 
 void Network::ResetOneSide(NodeId from, NodeId to) {
   world_.CountFault("one side of a connection was reset");
+  for (Connection* end : Between(from, to)) end->Transmit({Connection::Segment::Kind::kReset});
+}
+
+std::vector<Connection*> Network::Between(NodeId from, NodeId to) {
+  std::vector<Connection*> open;
   for (Connection& end : connections_) {
-    if (end.connected_ && !end.closed_ && end.node() == from && end.peer() == to)
-      end.Transmit({Connection::Segment::Kind::kReset});
+    if (end.connected_ && !end.closed_ && end.node() == from && end.peer() == to) open.push_back(&end);
   }
+  return open;
 }
 
 void Network::ResetOne() {

@@ -14,6 +14,7 @@
 #include <map>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "tests/sim/world.h"
 
@@ -50,6 +51,8 @@ class Connection {
   void Close();
   // Both ends get an error, and some of what was under way is lost.
   void Reset();
+  // Nothing arrives at either end until then, as when a firewall has forgotten the connection.
+  void Stall(int64_t until_ms) { stalled_until_ms_ = peer_->stalled_until_ms_ = until_ms; }
 
  private:
   friend class Network;
@@ -74,6 +77,7 @@ class Connection {
   std::deque<Segment> arriving_;
   size_t arriving_bytes_ = 0;
   bool pumping_ = false;
+  int64_t stalled_until_ms_ = 0;
   int64_t sent_at_ms_ = -1;
   std::deque<std::string> received_;
   size_t read_offset_ = 0;  // in the first of received_
@@ -101,6 +105,8 @@ class Network {
   // Its peers hear nothing until it is up again, or their keep-alive expires.
   void PowerGone(NodeId node);
   void ResetOne();
+  // The open ones, oldest first.
+  std::vector<Connection*> Between(NodeId from, NodeId to);
   // As a firewall may: only `to` is told that its connections from `from` are gone.
   void ResetOneSide(NodeId from, NodeId to);
 

@@ -13,8 +13,8 @@ void ClientNode::Boot() {
 
 // Returns if no master answers.
 void ClientNode::Run() {
-  client::ClientParts parts =
-      *client::ProductionParts(options_.client, SystemClock::Get(), options_.service_rules);
+  client::ClientParts parts = *client::ProductionParts(options_.client, SystemClock::Get(),
+                                                       options_.service_rules, /*fixed_lanes=*/node_ % 3);
   parts.rules = options_.client_rules;
   const client::DataCounters* counters = parts.counters;
   const auto client = client::ClientImpl::Start(std::move(parts));
@@ -53,7 +53,7 @@ void ClientNode::Visit() {
     client::ClientOptions visitor = options_.client;
     visitor.name = "visitor";
     const auto client = client::ClientImpl::Start(
-        *client::ProductionParts(visitor, SystemClock::Get(), options_.service_rules));
+        *client::ProductionParts(visitor, SystemClock::Get(), options_.service_rules, /*fixed_lanes=*/0));
     if (!client.ok()) world_.Fail("liveness: a visitor cannot connect: " + client.status().ToString());
   });
 }

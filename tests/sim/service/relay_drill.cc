@@ -5,6 +5,58 @@
 #include <vector>
 
 namespace cairn::sim::service {
+namespace {
+
+constexpr size_t kLanePieceBytes = 256 << 10;
+constexpr size_t kLanePieces = 8;
+
+// The oldest connection to a server is the ordered one.
+void BreakLanes(Cluster& cluster, NodeId client) {
+  World& world = cluster.world;
+  const bool stall = world.Chance(600);
+  for (const auto& server : cluster.servers) {
+    const auto open = cluster.kernel.network().Between(client, server->node());
+    for (size_t lane = 1; lane < open.size(); ++lane) {
+      world.Mark(stall ? "a lane stalled" : "a lane died");
+      world.At(world.now() + world.Between(0, 5), [&world, stall, end = open[lane]] {
+        stall ? end->Stall(world.now() + 15'000) : end->Reset();
+      });
+    }
+  }
+}
+
+Status UseBreakingLanes(Cluster& cluster, const Site& site, const App& app, NodeId node) {
+  // Each server's stall is found separately, after a second.
+  const int64_t longest_write_ms = 1'100 * std::ssize(cluster.servers);
+  World& world = cluster.world;
+  CAIRN_ASSIGN_OR_RETURN(const client::Created file,
+                         app.client.Create(app.caller, site.directory, NodeName(node), {},
+                                           {.read = true, .write = true, .direct = true}));
+  const auto piece = [](size_t number) {
+    return std::vector(kLanePieceBytes, static_cast<std::byte>('a' + number));
+  };
+  for (size_t number = 0; number < kLanePieces; ++number) {
+    if (number == kLanePieces / 2) BreakLanes(cluster, node);
+    const int64_t began_ms = world.now();
+    site.Note(app, "a write by a lane",
+              app.client.Write(file.handle, number * kLanePieceBytes, piece(number)).status());
+    if (const int64_t took_ms = world.now() - began_ms; took_ms > longest_write_ms)
+      world.Fail(fmt::format("liveness: a write takes {} ms while only lanes are broken", took_ms));
+  }
+  CAIRN_RETURN_IF_ERROR(app.client.Close(file.handle));
+  cluster.kernel.threads().Sleep(20'000);  // until it is sealed, and lanes are used again
+  CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
+                         app.client.Open(app.caller, file.entry.attr.inode, {.read = true}));
+  for (size_t number = kLanePieces; number-- > 0;) {  // backwards, so that nothing is read ahead
+    if (number == kLanePieces / 2) BreakLanes(cluster, node);
+    std::vector<std::byte> bytes(kLanePieceBytes);
+    site.Note(app, "a read by a lane", app.client.Read(handle, number * kLanePieceBytes, bytes).status());
+    if (bytes != piece(number)) world.Fail("a read by a lane returned other bytes than were written");
+  }
+  return app.client.Close(handle);
+}
+
+}  // namespace
 
 void RunRelayDrill(Cluster& cluster, const Site& site) {
   constexpr int64_t kLongestWriteMs = 900;
@@ -27,6 +79,10 @@ void RunRelayDrill(Cluster& cluster, const Site& site) {
     });
     cluster.RunFor(10'000);
   }
+  ClientNode& by = *cluster.clients[world.Random(cluster.clients.size())];
+  cluster.Do(
+      "work goes on beside broken lanes",
+      [&](const App& app) { return UseBreakingLanes(cluster, site, app, by.node()); }, &by);
 }
 
 }  // namespace cairn::sim::service

@@ -29,6 +29,8 @@ void ServerNode::Run() {
   const chunkserver::ServerOptions options{
       .listen = {HostOfNode(node_), kPort},
       .io_threads = 1 + world.Random(2),
+      .peer_lanes = static_cast<unsigned>(node_ % 3),
+      .lanes_at_any_rate = true,
       .read_threads = 2,
       .local_reads = false,
       .commands = {.flush_threads = 2, .syncs = 2},
