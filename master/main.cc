@@ -146,7 +146,7 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   app->add_option("--lease-budget", core.lease_budget, "Read leases of all sessions together")
       ->check(CLI::Range(1'000, 1'000'000'000))
       ->capture_default_str();
-  core.comparison_threads = std::clamp(UsableCores() / 4, 1u, 8u);
+  core.comparison_threads = std::clamp(cairn::UsableCores() / 4, 1u, 8u);
   app->add_flag("--root-squash", core.root_squash, "Treat uid 0 of clients as nobody (65534)");
   parser.AddQuantity("--cache-mib", flags->cache_bytes, cairn::kMibFlag, "Cache of the metadata store (default: a sixteenth of the memory, from 64 MiB to 16 GiB)")
       ->default_str("");
