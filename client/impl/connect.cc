@@ -158,6 +158,7 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
     // A healthy member may be several windows behind.
     uint64_t& laggard_bytes = raw->context.options.laggard_bytes;
     laggard_bytes = std::max(laggard_bytes, std::min(8 * options.window_bytes, options.dirty_limit_bytes / 2));
+    laggard_bytes = std::clamp(2 * options.dirty_limit_bytes, WithinMemory(laggard_bytes, 16), laggard_bytes);
     SetTimeouts(options, write_timeout_ms, &raw->context.options);
     raw->context.options.host_id = host_id;
     raw->context.options.rack = PlaceName(options.rack, "CAIRN_RACK");

@@ -18,24 +18,22 @@
 namespace cairn::net {
 namespace {
 
-// Two more lanes for each step of this size that ends in time: 32 MiB/s. Sanitized programs are slower.
+// The rate is measured in steps of this size. Each 32 MiB/s gets two lanes. Sanitized programs are slower.
 #if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)
 constexpr uint64_t kLaneStepBytes = 256U << 10;
 #else
 constexpr uint64_t kLaneStepBytes = 8U << 20;
 #endif
 constexpr int64_t kLaneStepNanos = 250 * kNanosPerMilli;
-// A connection is closed after one to two such periods without requests.
-constexpr int64_t kLaneIdleNanos = 5 * kNanosPerSecond;
-// Long enough for the connection that failed to be closed.
-constexpr int64_t kAvoidLanesNanos = 3 * kLaneIdleNanos;
-// Well below the time after which a writer drops a member.
-constexpr int64_t kPayloadPatienceNanos = kNanosPerSecond;
-
-// A read may wait for a disk, but a payload is answered as it arrives.
-int64_t LanePatienceNanos(const Lanes::Request& request) {
-  return std::min(request.timing.timeout_ns, request.data.empty() ? INT64_MAX : kPayloadPatienceNanos);
-}
+constexpr int64_t kSlowAgainNanos = 5 * kNanosPerSecond;
+// A connection is closed after one to two such periods without requests. A stream through a large cluster
+// takes that long to return to a server, and should not pay its handshakes again for each chunk.
+constexpr int64_t kLaneIdleNanos = 60 * kNanosPerSecond;
+constexpr int64_t kTestedLaneIdleNanos = 2 * kNanosPerSecond;
+constexpr int64_t kAvoidLanesNanos = 15 * kNanosPerSecond;
+// Well below the time after which a writer drops a member. A reader must still have the time to find that
+// the ordered connection is dead too.
+constexpr int64_t kLanePatienceNanos = kNanosPerSecond;
 
 // An event loop that gets none ends the process.
 bool HasSpareDescriptors() {
@@ -61,7 +59,7 @@ unsigned DefaultLanes() {
 // The links belong to its thread.
 class Lanes::Lane {
  public:
-  Lane(size_t number, const Clock* clock) : loop_(clock) {
+  Lane(size_t number, const Clock* clock, int64_t idle_ns) : idle_ns_(idle_ns), loop_(clock) {
     thread_ = StartThread([this, number] {
       pthread_setname_np(pthread_self(), ("lane-" + std::to_string(number)).c_str());
       loop_.Run();
@@ -104,7 +102,7 @@ class Lanes::Lane {
   };
 
   void SweepLater() {
-    loop_.AddTimer(loop_.clock()->NowNanos() + kLaneIdleNanos, [this] {
+    loop_.AddTimer(loop_.clock()->NowNanos() + idle_ns_, [this] {
       for (auto next = links_.begin(); next != links_.end();) {
         const auto each = next++;
         if (std::exchange(each->second.used, false) || !each->second.link->idle()) continue;
@@ -115,6 +113,7 @@ class Lanes::Lane {
     });
   }
 
+  const int64_t idle_ns_;
   EventLoop loop_;
   std::map<ServerId, Entry> links_;
   std::atomic<size_t> requests_{0};
@@ -128,17 +127,20 @@ Lanes::~Lanes() = default;
 
 void Lanes::FollowRate(int64_t now_ns) {
   const uint64_t moved = *moved_;
-  const bool late = now_ns - step_began_ns_ > kLaneStepNanos;
+  const int64_t took_ns = now_ns - step_began_ns_;
+  const bool late = took_ns > kLaneStepNanos;
   const bool fast = options_.lanes_at_any_rate || (!late && moved - step_began_bytes_ >= kLaneStepBytes);
   if (!late && !fast) return;
   step_began_ns_ = now_ns;
   step_began_bytes_ = moved;
   if (!fast) {
-    if (now_ns - fast_ns_ > kLaneIdleNanos) wanted_ = 0;
+    if (now_ns - fast_ns_ > kSlowAgainNanos) wanted_ = 0;
     return;
   }
   fast_ns_ = now_ns;
-  wanted_ = std::min<size_t>(wanted_ + 2, options_.lanes);
+  const bool too_many =
+      !options_.lanes_at_any_rate && static_cast<int64_t>(wanted_) * took_ns > 2 * kLaneStepNanos;
+  wanted_ = too_many ? wanted_ - 1 : std::min<size_t>(wanted_ + 2, options_.lanes);
   // A thread inherits its parent's signal mask, affinity and credentials, so no caller's thread starts one.
   if (lanes_.size() < wanted_) home_->Post([self = shared_from_this()] { self->StartLanes(); });
 }
@@ -146,7 +148,8 @@ void Lanes::FollowRate(int64_t now_ns) {
 void Lanes::StartLanes() {
   const MutexLock lock(mu_);
   while (!stopped_ && lanes_.size() < wanted_ && HasSpareDescriptors()) {
-    auto lane = std::make_unique<Lane>(lanes_.size(), home_->clock());
+    auto lane = std::make_unique<Lane>(lanes_.size(), home_->clock(),
+                                       options_.lanes_at_any_rate ? kTestedLaneIdleNanos : kLaneIdleNanos);
     if (!lane->runs()) return;
     lanes_.push_back(std::move(lane));
   }
@@ -186,19 +189,24 @@ void Lanes::Send(Lane& lane, Request request) {
   const auto done = [this, &lane, kept](const Status& status, std::span<const std::byte> meta,
                                         SharedBytes data) {
     --lane.requests();
+    if (status.code() == StatusCode::kTimeout) {  // the next use gets a new connection
+      lane.loop().Defer([&lane, server = kept->ordered->peer().server, status] {
+        lane.Reset(server, {StatusCode::kUnavailable, status.message()});
+      });
+    }
     if (!status.ok()) return OnFailure(std::move(*kept), status);
     kept->done(status, meta, std::move(data));
   };
   lane.LinkBeside(*kept->ordered)
-      .Call(kept->type, kept->meta, kept->data, {kept->timing.called_ns, LanePatienceNanos(*kept)}, done);
+      .Call(kept->type, kept->meta, kept->data,
+            {kept->timing.called_ns, std::min(kept->timing.timeout_ns, kLanePatienceNanos)}, done);
 }
 
 void Lanes::OnFailure(Request request, const Status& why) {
-  if (why.code() == StatusCode::kTimeout) request.timing.timeout_ns -= LanePatienceNanos(request);
   if (why.code() != StatusCode::kCancelled && options_.replace_failed_lanes) {
     const MutexLock lock(mu_);
     avoided_until_ns_[request.ordered->peer().server] = home_->clock()->NowNanos() + kAvoidLanesNanos;
-    if (!stopped_ && request.timing.timeout_ns > 0) {
+    if (!stopped_) {
       return home_->Post([again = std::move(request), why] {
         if (!again.ordered->load().connected) return again.done(why, {}, {});
         again.ordered->Call(again.type, again.meta, again.data, again.timing, again.done);

@@ -3,7 +3,7 @@
 // Lanes are used only while data moves fast. On a slow link one thread is enough, and payloads that travel
 // side by side would all arrive late. They are added two at a time, so a short transfer pays few handshakes.
 //
-// Nothing depends on a lane: a request whose lane breaks, or whose payload stalls, is repeated on the ordered
+// Nothing depends on a lane: a request whose lane breaks or stalls is repeated on the ordered
 // connection, which then serves that server alone for a while.
 //
 // Thread-safety: all methods may be called from any thread, but Stop not from a lane. Own it by a shared_ptr.

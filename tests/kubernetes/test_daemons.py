@@ -74,20 +74,25 @@ def test_readiness_follows_the_master_which_starts_again_after_fsgroup(site):
     assert [path.stat().st_mode & 0o777 for path in secrets] == [0o600] * 2
 
 
-def test_a_mount_with_stalled_writers_stays_within_its_memory_limit(site, binaries, memory_group):
+@pytest.mark.parametrize(("frozen", "count", "mib"), [((1, 2, 3), 200, 1), ((3,), 8, 40)])
+def test_stalled_servers_leave_a_mount_within_its_limit(site, binaries, memory_group, frozen, count, mib):
     (memory_group / "memory.limit_in_bytes").write_text("192M")
-    point, data = site.scratch / "limited", os.urandom(1 << 20)
+    point, data = site.scratch / "limited", os.urandom(mib << 20)
     point.mkdir()
     with subprocess.Popen(["sh", "-c", f'echo $$ > {memory_group}/cgroup.procs; exec "$0" "$@"',
-                           binaries / "cairn-mount", site.masters(), point, "-f", "-ohard"]) as mount:
+                           binaries / "cairn-mount", site.masters(), point, "-f", "-ohard"],
+                          env=os.environ | {"CAIRN_CORES": "32"}) as mount:
         try:
             assert wait_until((point / "v").exists)
-            files = [os.open(point / f"v/{number}", os.O_WRONLY | os.O_CREAT) for number in range(200)]
-            servers = [site.pid(f"cs{number}") for number in (1, 2, 3)]
+            files = [os.open(point / f"v/{number}", os.O_WRONLY | os.O_CREAT) for number in range(count)]
+            servers = [site.pid(f"cs{number}") for number in frozen]
+            (point / "v/connects").write_bytes(data)
             with ThreadPoolExecutor(len(files)) as pool:
                 for pid in servers:
                     os.kill(pid, signal.SIGSTOP)
                 written = pool.map(lambda fd: (os.write(fd, data), os.close(fd))[0], files)
+                if len(frozen) == 1:
+                    written = list(written)
                 time.sleep(3)
                 for pid in servers:
                     os.kill(pid, signal.SIGCONT)

@@ -11,12 +11,12 @@ constexpr size_t kLanePieceBytes = 256 << 10;
 constexpr size_t kLanePieces = 8;
 
 // The oldest connection to a server is the ordered one.
-void BreakLanes(Cluster& cluster, NodeId client) {
+void BreakLanes(Cluster& cluster, NodeId client, bool ordered_too) {
   World& world = cluster.world;
   const bool stall = world.Chance(600);
   for (const auto& server : cluster.servers) {
     const auto open = cluster.kernel.network().Between(client, server->node());
-    for (size_t lane = 1; lane < open.size(); ++lane) {
+    for (size_t lane = ordered_too ? 0 : 1; lane < open.size(); ++lane) {
       world.Mark(stall ? "a lane stalled" : "a lane died");
       world.At(world.now() + world.Between(0, 5), [&world, stall, end = open[lane]] {
         stall ? end->Stall(world.now() + 15'000) : end->Reset();
@@ -36,7 +36,7 @@ Status UseBreakingLanes(Cluster& cluster, const Site& site, const App& app, Node
     return std::vector(kLanePieceBytes, static_cast<std::byte>('a' + number));
   };
   for (size_t number = 0; number < kLanePieces; ++number) {
-    if (number == kLanePieces / 2) BreakLanes(cluster, node);
+    if (number == kLanePieces / 2) BreakLanes(cluster, node, /*ordered_too=*/false);
     const int64_t began_ms = world.now();
     site.Note(app, "a write by a lane",
               app.client.Write(file.handle, number * kLanePieceBytes, piece(number)).status());
@@ -48,7 +48,7 @@ Status UseBreakingLanes(Cluster& cluster, const Site& site, const App& app, Node
   CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
                          app.client.Open(app.caller, file.entry.attr.inode, {.read = true}));
   for (size_t number = kLanePieces; number-- > 0;) {  // backwards, so that nothing is read ahead
-    if (number == kLanePieces / 2) BreakLanes(cluster, node);
+    if (number == kLanePieces / 2) BreakLanes(cluster, node, /*ordered_too=*/world.Chance(500));
     std::vector<std::byte> bytes(kLanePieceBytes);
     site.Note(app, "a read by a lane", app.client.Read(handle, number * kLanePieceBytes, bytes).status());
     if (bytes != piece(number)) world.Fail("a read by a lane returned other bytes than were written");
