@@ -237,7 +237,7 @@ std::vector<std::string> WritesStoppedBy(proto::ServerAction action, ServerId se
   std::vector<std::string> stopped;
   for (const PolicyUse& use : PoliciesBelow(reader, kRootInode)) {
     const PolicyFit after = FitOf(use.policy, servers, server);
-    if (after.writable || !FitOf(use.policy, servers).writable) continue;
+    if (after.writable || FitOf(use.policy, servers).writable_domains < use.policy.write_quorum()) continue;
     stopped.push_back("without " + ToString(server) + ", below " + PathOf(reader, use.directory) + " " +
                       after.problem);
   }

@@ -55,6 +55,7 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
   const auto holds = [&](const proto::DiskInfo& disk) { return HoldsClass(disk, policy.storage_class()); };
   std::set<std::string> domains;
   std::set<std::string> writable;
+  std::set<std::string> last_resorts;
   std::map<std::string, int> obstacles;
   int unlabelled = 0;
   const ServerSet allowed = ServersOf(policy);
@@ -66,6 +67,8 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
     }
     if (server.mode == proto::SERVER_DRAINING) {
       ++obstacles["draining"];
+      if (server.drain_has_chunks && ObstacleOf(server, policy.storage_class()).empty())
+        last_resorts.insert(DomainKeyOf(server, FailureDomainOf(policy)));
       continue;
     }
     if (!server.disks.empty() && std::ranges::none_of(server.disks, holds)) {
@@ -83,10 +86,12 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
       ++obstacles[obstacle];
     }
   }
+  // A preview does not count on a draining server, which will leave.
+  last_resorts.insert(writable.begin(), writable.end());
   PolicyFit fit{.domains = static_cast<uint32_t>(domains.size()),
                 .writable_domains = static_cast<uint32_t>(writable.size()),
                 .satisfiable = domains.size() >= policy.replicas(),
-                .writable = writable.size() >= policy.write_quorum()};
+                .writable = (absent ? writable : last_resorts).size() >= policy.write_quorum()};
   if (fit.writable_domains < policy.replicas()) fit.problem = DescribeShortfall(policy, fit, obstacles);
   if (fit.problem.empty() && unlabelled > 0) {
     const std::string& unit = policy.failure_domain();

@@ -65,6 +65,7 @@ def test_a_draining_server_completes_a_write_quorum(build):
     yard.store("before", size=MIB)
     yard.cairn("server", "drain", "cs3", "--force", "--reason=worn")
     yard.store("during", size=MIB)
+    assert "cannot be written" not in yard.cairn("status")
     yard.check()
 
 

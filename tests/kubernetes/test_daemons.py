@@ -74,7 +74,7 @@ def test_readiness_follows_the_master_which_starts_again_after_fsgroup(site):
     assert [path.stat().st_mode & 0o777 for path in secrets] == [0o600] * 2
 
 
-@pytest.mark.parametrize(("frozen", "count", "mib"), [((1, 2, 3), 200, 1), ((3,), 8, 40)])
+@pytest.mark.parametrize(("frozen", "count", "mib"), [((1, 2, 3), 200, 1), ((3,), 8, 60)])
 def test_stalled_servers_leave_a_mount_within_its_limit(site, binaries, memory_group, frozen, count, mib):
     (memory_group / "memory.limit_in_bytes").write_text("192M")
     point, data = site.scratch / "limited", os.urandom(mib << 20)
@@ -93,6 +93,7 @@ def test_stalled_servers_leave_a_mount_within_its_limit(site, binaries, memory_g
                 written = pool.map(lambda fd: (os.write(fd, data), os.close(fd))[0], files)
                 if len(frozen) == 1:
                     written = list(written)
+                    assert int((memory_group / "memory.max_usage_in_bytes").read_text()) < 128 << 20
                 time.sleep(3)
                 for pid in servers:
                     os.kill(pid, signal.SIGCONT)
