@@ -19,7 +19,7 @@ namespace cairn::net {
 namespace {
 
 // The rate is measured in steps of this size. Each 32 MiB/s gets two lanes. Sanitized programs are slower.
-#if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)
+#if defined(CAIRN_THREAD_SANITIZER) || defined(__SANITIZE_ADDRESS__)
 constexpr uint64_t kLaneStepBytes = 256U << 10;
 #else
 constexpr uint64_t kLaneStepBytes = 8U << 20;

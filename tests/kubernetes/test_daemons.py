@@ -77,7 +77,7 @@ def test_readiness_follows_the_master_which_starts_again_after_fsgroup(site):
 @pytest.mark.parametrize(("frozen", "count", "mib"), [((1, 2, 3), 200, 1), ((3,), 8, 60)])
 def test_stalled_servers_leave_a_mount_within_its_limit(site, binaries, memory_group, frozen, count, mib):
     (memory_group / "memory.limit_in_bytes").write_text("192M")
-    point, data = site.scratch / "limited", os.urandom(mib << 20)
+    point, data = site.scratch / f"limited{count}", os.urandom(mib << 20)
     point.mkdir()
     with subprocess.Popen(["sh", "-c", f'echo $$ > {memory_group}/cgroup.procs; exec "$0" "$@"',
                            binaries / "cairn-mount", site.masters(), point, "-f", "-ohard"],
