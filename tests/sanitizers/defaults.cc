@@ -19,6 +19,7 @@ const char* __tsan_default_suppressions() {
       "called_from_lib:libprotobuf.so\n"
       "called_from_lib:libupb.so\n"
       "race:librocksdb.so\n"
+      "race:liblz4.so\n"  // fills the blocks that RocksDB shares under its locks
       "race:libgrpc.so\n"
       "race:libgrpc++.so\n"
       "race:libabsl_\n"
