@@ -42,7 +42,7 @@ class ThreadTimes:
         self._first = self._sample()
         self._last = dict(self._first)
         self._ended = threading.Event()
-        self._sampler = threading.Thread(target=self._follow)
+        self._sampler = threading.Thread(target=self._follow, daemon=True)  # Ctrl-C can skip __exit__
 
     def __enter__(self) -> "ThreadTimes":
         self._sampler.start()
