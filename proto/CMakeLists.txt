@@ -1,6 +1,6 @@
 set(cairn_protos types session cluster rebalance recovery admin log state masters replicated_log etcd
                  identity security volumes quota snapshots snapshot_ops mirrors staging transactions feed compare objects handover cold
-                 activity settings)
+                 activity settings machines)
 set(generated)
 foreach(name ${cairn_protos})
   set(base ${CMAKE_BINARY_DIR}/generated/proto/cairn/${name})
