@@ -57,7 +57,7 @@ A configuration file (--config) holds the same names, one per line, for example
   data = ["/srv/disk1", "/srv/disk2"]
 SIGHUP reads its disks and their tags again.)";
 
-// A client has a connection for each of up to 16 lanes. Half of the descriptors are left for the disks and the peers.
+// Half as many again may be lanes, up to 16 for each client. A quarter of the descriptors is left for the disks and the peers.
 size_t DefaultConnections() {
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) != 0) files.rlim_max = 0;

@@ -114,17 +114,22 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     std::unique_ptr<LoopStandIn> stand_in;
   };
 
+  struct Places {
+    LoopChooser::Place loop;
+    std::shared_ptr<void> slot;
+  };
+
   size_t ForLoops(size_t bytes) const { return std::max(bytes, bytes / kLoopsPerBudget * loops_.size()); }
 
   // On the acceptor's thread, so that handshakes delay no request.
   void Open(EventLoop* acceptor, net::Socket socket, std::string peer, std::shared_ptr<void> slot) {
-    auto hand_on = [this, peer = std::move(peer), slot = std::move(slot)](Result<std::unique_ptr<net::Stream>> stream) {
+    auto hand_on = [this, peer = std::move(peer), slot = std::move(slot)](Result<std::unique_ptr<net::Stream>> stream) mutable {
       if (!stream.ok()) {
         CAIRN_LOG(Debug, "data plane: {}: {}", peer, stream.status().message());
         return;
       }
-      const auto places = std::make_shared<std::pair<LoopChooser::Place, std::shared_ptr<void>>>(chooser_.Choose(net::HostOf(peer)), slot);
-      EventLoop* const loop = loops_[*places->first];
+      const auto places = std::make_shared<Places>(Places{chooser_.Choose(net::HostOf(peer)), std::move(slot)});
+      EventLoop* const loop = loops_[*places->loop];
       const auto moved = std::make_shared<std::unique_ptr<net::Stream>>(*std::move(stream));
       loop->Post([this, loop, moved, peer, places] { Accept(loop, std::move(*moved), peer, places); });
     };
@@ -133,14 +138,20 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
     net::AcceptTlsOrPlain(acceptor, std::move(socket), tls, std::move(hand_on), options_.greeting_timeout_ms);
   }
 
-  void Accept(EventLoop* loop, std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<void> slot) {
+  void Accept(EventLoop* loop, std::unique_ptr<net::Stream> stream, std::string peer, std::shared_ptr<Places> places) {
     PerLoop& own = sessions_.at(loop);
     if (own.stopped) return;
+    // Lanes must not take the places of other clients' only connections.
+    const auto count_as_lane = [this, held = places.get(), host = net::HostOf(peer)] {
+      std::shared_ptr<void> spare = server_.TakeSpareSlot(host);
+      if (spare) held->slot = spare;
+      return spare != nullptr;
+    };
     auto session = std::make_shared<DataSession>(
         loop, own.stand_in.get(), &handler_, readers_, &stager_, staging_,
         SessionLimits{options_.max_requests_in_work, options_.max_answer_bytes, options_.metrics, options_.pace, options_.staging,
-                      options_.local, &inbox_, options_.forwarder, options_.access, options_.compression, options_.cold},
-        std::move(slot),
+                      options_.local, &inbox_, options_.forwarder, options_.access, options_.compression, options_.cold, count_as_lane},
+        std::move(places),
         [&own](FrameConnection& closed) { own.connections.erase(closed.shared_from_this()); });
     const FrameConnection::Options limits{.max_meta_bytes = DataSession::kMaxGreetingBytes,
                                           .max_data_bytes = 0,

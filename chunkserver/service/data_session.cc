@@ -8,6 +8,7 @@
 
 #include "chunkserver/cold/cold_reads.h"
 #include "common/log.h"
+#include "common/net/lanes.h"
 #include "common/wire/compression.h"
 #include "common/wire/relay.h"
 
@@ -229,7 +230,9 @@ Status DataSession::Handle(FrameConnection& connection, const Frame& frame) {
 
 Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::HelloRequest request, wire::DecodeHelloRequest(frame.meta));
-  const wire::HelloReply reply = handler_->Hello(request);
+  wire::HelloReply reply = handler_->Hello(request);
+  if (reply.status.ok() && !greeted_ && request.name.ends_with(net::kLaneNameSuffix) && !limits_.count_as_lane())
+    reply.status = Status(StatusCode::kUnavailable, "it takes no further lanes");
   Frame answered{.header = frame.header};
   if (reply.status.ok() && frame.header.request_id == wire::kCompressionOfferId) {
     answered.header.request_id = wire::kCompressionAcceptId;

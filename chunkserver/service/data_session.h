@@ -42,6 +42,7 @@ struct SessionLimits {
   AccessPolicy* access = nullptr;  // may be null
   net::CompressionCounters* compression = nullptr;  // may be null
   ColdReads* cold = nullptr;  // may be null
+  std::function<bool()> count_as_lane;  // false: there are too many
 };
 
 class DataSession final : public net::FrameConnection::Owner,

@@ -108,16 +108,25 @@ void FrameServer::Stop() {
   listeners_.clear();
 }
 
-bool FrameServer::TakePlace(const std::string& host) {
-  std::lock_guard lock(state_->mu);
-  size_t& taken = state_->by_host[host];
-  if (taken < options_.max_connections_per_host) {
-    ++taken;
-    return true;
+std::shared_ptr<void> FrameServer::TakeSlot(const std::shared_ptr<State>& state, size_t limit, const std::string& host) const {
+  std::lock_guard lock(state->mu);
+  if (state->connections.load() >= limit) return nullptr;
+  size_t& taken = state->by_host[host];
+  if (taken >= options_.max_connections_per_host) {
+    state->greedy = host;
+    return nullptr;
   }
-  state_->greedy = host;
-  return false;
+  ++taken;
+  state->connections.fetch_add(1);
+  return std::shared_ptr<void>(state.get(), [state, host](void*) {
+    std::lock_guard ending(state->mu);
+    state->connections.fetch_sub(1);
+    const auto it = state->by_host.find(host);
+    if (--it->second == 0) state->by_host.erase(it);
+  });
 }
+
+std::shared_ptr<void> FrameServer::TakeSpareSlot(const std::string& host) { return TakeSlot(spare_, options_.max_connections / 2, host); }
 
 std::string FrameServer::TakeGreedyHost() {
   std::lock_guard lock(state_->mu);
@@ -125,20 +134,13 @@ std::string FrameServer::TakeGreedyHost() {
 }
 
 void FrameServer::Accept(EventLoop* accepting, Socket socket, const SocketAddress& from) {
-  const std::string host = HostOf(from.ToString());
-  if (state_->connections.load() >= options_.max_connections || !TakePlace(host)) {
+  std::shared_ptr<void> slot = TakeSlot(state_, options_.max_connections, HostOf(from.ToString()));
+  if (!slot) {
     state_->refused.fetch_add(1);
     return;
   }
   SetStreamOptions(socket, options_.socket_buffer_bytes);
   AvoidPacingWithinMachine(socket, from);
-  state_->connections.fetch_add(1);
-  std::shared_ptr<void> slot(state_.get(), [state = state_, host](void*) {
-    state->connections.fetch_sub(1);
-    std::lock_guard lock(state->mu);
-    const auto it = state->by_host.find(host);
-    if (--it->second == 0) state->by_host.erase(it);
-  });
   EventLoop* loop = loops_[next_loop_++ % loops_.size()];
   if (loop == accepting) {
     accept_(loop, std::move(socket), from.ToString(), std::move(slot));

@@ -52,8 +52,12 @@ class FrameServer {
   Status Start(const HostPort& where);
   void Stop();  // closes the listeners; connections stay
 
+  // A slot for a connection that its peer can do without, to hold instead of the one that it came with. There are half
+  // as many of these in all, and as many per host. Null: none is free.
+  std::shared_ptr<void> TakeSpareSlot(const std::string& host);
+
   uint16_t port() const { return port_.load(); }
-  size_t connections() const { return state_->connections.load(); }
+  size_t connections() const { return state_->connections.load() + spare_->connections.load(); }
   uint64_t refused() const { return state_->refused.load(); }  // for either reason
   // Of those refused since the last call, the host refused last for having too many; empty: none was.
   std::string TakeGreedyHost();
@@ -69,12 +73,13 @@ class FrameServer {
   class Listener;
 
   void Accept(EventLoop* loop, Socket socket, const SocketAddress& from);
-  bool TakePlace(const std::string& host);
+  std::shared_ptr<void> TakeSlot(const std::shared_ptr<State>& state, size_t limit, const std::string& host) const;
 
   const std::vector<EventLoop*> loops_;
   Options options_;  // but see SetLimits
   const AcceptFn accept_;
   const std::shared_ptr<State> state_ = std::make_shared<State>();
+  const std::shared_ptr<State> spare_ = std::make_shared<State>();
   std::vector<std::shared_ptr<Listener>> listeners_;
   size_t next_loop_ = 0;
   std::atomic<uint16_t> port_{0};

@@ -19,6 +19,9 @@
 
 namespace cairn::net {
 
+// Ends the name in a lane's greeting, so that servers count it apart.
+inline constexpr char kLaneNameSuffix[] = " (lane)";
+
 // How many lanes suit this process's cores, memory and limit of descriptors.
 unsigned DefaultLanes();
 

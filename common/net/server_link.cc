@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/backoff.h"
+#include "common/net/lanes.h"
 #include "common/net/tls_connect.h"
 #include "common/wire/compression.h"
 
@@ -66,7 +67,9 @@ ServerLink::ServerLink(EventLoop* loop, const DataClientOptions& options, Peer p
 ServerLink::~ServerLink() = default;
 
 std::shared_ptr<ServerLink> ServerLink::Beside(EventLoop* loop) const {
-  auto link = std::make_shared<ServerLink>(loop, options_, Peer{peer_.server, reached_at()}, resolver_, pool_, moved_);
+  DataClientOptions options = options_;
+  options.name = options.name.substr(0, 200) + kLaneNameSuffix;
+  auto link = std::make_shared<ServerLink>(loop, options, Peer{peer_.server, reached_at()}, resolver_, pool_, moved_);
   link->shared_ = shared_;
   return link;
 }

@@ -1,5 +1,7 @@
 #include <gtest/gtest.h>
 
+#include <future>
+#include <set>
 #include <thread>
 
 #include "common/checksum.h"
@@ -342,6 +344,23 @@ TEST_F(DataPlaneTest, ACrowdFromOneHostIsRefusedTheRest) {
   three.WaitUntilDropped();
   EXPECT_EQ(node().service().connections(), 3u);
   EXPECT_TRUE(caller().Read({kChunk, At(1), true, 0, 4096})->first.status.ok());
+}
+
+TEST_F(DataPlaneTest, OneClientsLanesLeaveRoomForTheNextClient) {
+  options_.max_connections_per_host = 2;
+  const net::Peer peer{{}, "127.0.0.1:" + std::to_string(node().port())};
+  net::EventLoopThread home;
+  net::DataClient busy(home.loop(), {.cluster = kTestCluster, .lanes = 2, .lanes_at_any_rate = true});
+  std::set<std::thread::id> threads;
+  for (int i = 0; i < 20'000 && threads.size() < 3; ++i) {
+    const auto answered = std::make_shared<std::promise<std::thread::id>>();
+    busy.CallBulk(peer, MessageType::kQuery, net::SharedBytes::Own(wire::Encode(wire::QueryRequest{{kChunk}})), {},
+                  SystemClock::Get()->NowNanos() + 60 * kNanosPerSecond,
+                  [answered](const Status&, std::span<const std::byte>, const net::SharedBytes&) { answered->set_value(std::this_thread::get_id()); });
+    threads.insert(answered->get_future().get());
+  }
+  EXPECT_GT(threads.size(), 1u);
+  EXPECT_TRUE(caller().Query({{kChunk}}).ok());
 }
 
 TEST_F(DataPlaneTest, NobodyIsHeardBeforeTheGreeting) {
