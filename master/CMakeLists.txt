@@ -77,6 +77,8 @@ target_sources(cairn_master_core PRIVATE
 target_sources(cairn_master_core PRIVATE repair/power_cut_watch.cc requests/rollbacks_op.cc admin/admin_rollbacks.cc)
 target_sources(cairn_master_core PRIVATE health/token_findings.cc)
 target_sources(cairn_master_core PRIVATE admin/impact_count.cc rebalance/balance_loop.cc rebalance/goal_survey.cc)
+target_sources(cairn_master_core PRIVATE machines/machine_enrolment.cc machines/machine_registry.cc machines/machine_removal.cc
+  machines/machine_requests.cc machines/machine_status.cc machines/master_machines.cc)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_request_traits cairn_security)
 
 add_subdirectory(console)
@@ -100,7 +102,7 @@ cairn_library(cairn_master
     service/admin_router.cc service/admin_tokens.cc service/group_view.cc
     service/leader_forwarder.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
     service/authority.cc service/handshake_pool.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
-    service/reception.cc service/seed_download.cc service/successor.cc
+    service/reception.cc service/seed_download.cc service/successor.cc service/machine_calls.cc
   DEPS cairn_master_serving)
 cairn_cold_code(cairn_master)
 target_link_libraries(cairn_master_serving INTERFACE cairn_master)  # they differ only in optimization

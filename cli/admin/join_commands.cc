@@ -1,18 +1,17 @@
 // join and identity show: the commands that work on this machine's own identities.
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <iostream>
 #include <nlohmann/json.hpp>
+#include <ostream>
 
+#include "cli/admin/security_text.h"
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "common/escape.h"
 #include "common/identity/join.h"
 #include "common/identity/local_identity.h"
 #include "common/identity/token.h"
-#include "common/input_text.h"
 #include "common/json_names.h"
 
 namespace cairn::cli {
@@ -31,25 +30,9 @@ nlohmann::json OwnIdentityJson(const identity::Identity& own) {
           {"problem", own.damage.message()}};
 }
 
-// A token that was broken into lines arrives as several words. At a terminal, reading ends once it is whole.
-Result<proto::JoinToken> ReadJoinToken(Context& context, const std::vector<std::string>& words) {
-  std::string text;
-  for (const std::string& word : words) text += word;
-  if (text != "-") return identity::DecodeToken(text);
-  text.clear();
-  if (isatty(STDIN_FILENO) == 0) {
-    CAIRN_ASSIGN_OR_RETURN(text, ReadTextStream(std::cin, "standard input"));
-  } else {
-    *context.err << "Token: " << std::flush;
-    for (std::string line;
-         !identity::DecodeToken(text).ok() && std::getline(std::cin, line) && !line.empty();)
-      text += line;
-  }
-  return identity::DecodeToken(text);
-}
-
 Status RunJoin(Context& context, const std::vector<std::string>& words) {
   CAIRN_ASSIGN_OR_RETURN(const proto::JoinToken token, ReadJoinToken(context, words));
+  if (!token.machine_roles().empty()) return {StatusCode::kInvalidArgument, identity::kMachineTokenAdvice};
   identity::JoinOptions options{.directory = identity::NamedDirectory(context.identity),
                                 .give_up = Interrupted};
   if (!context.master.empty()) {

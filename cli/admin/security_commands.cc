@@ -14,7 +14,7 @@
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "common/escape.h"
-#include "common/quantity.h"
+#include "common/input_text.h"
 #include "common/terminal.h"
 
 namespace cairn::cli {
@@ -23,21 +23,16 @@ namespace {
 using proto::SecurityRequest;
 
 // Of all these commands; each binds those that it has.
-struct SecurityArguments {
+struct SecurityArguments : TokenArguments {
   std::string name;
   bool force = false;
   bool certificate = false;
   std::string role;
   std::string level;
-  std::vector<std::string> volumes;
-  bool all_volumes = false;
-  bool read_only = false;
   bool provisioner = false;
   std::string uid;
   std::string gid;
   std::vector<std::string> groups;
-  std::string expires = "1h";
-  std::string uses = "1";
   std::vector<std::string> addresses;
   std::string volume;
   bool withdraw = false;
@@ -67,25 +62,12 @@ Status FillPinnedUser(const SecurityArguments& given, proto::Credentials* user) 
 }
 
 Status FillTokenRequest(const SecurityArguments& given, SecurityRequest* request) {
-  CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds,
-                         ParseSeconds(given.expires, {.name = "--expires", .minimum = kMillisPerSecond}));
-  CAIRN_ASSIGN_OR_RETURN(const uint64_t uses,
-                         ParseCount(given.uses, {.name = "--uses", .minimum = 1, .maximum = UINT32_MAX}));
-  request->set_lifetime_seconds(seconds);
-  request->set_uses(static_cast<uint32_t>(uses));
+  CAIRN_RETURN_IF_ERROR(FillTokenTerms(given, request));
   for (const std::string& address : given.addresses) request->add_addresses(EscapeInvalidUtf8(address));
   proto::AccessInfo* access = request->mutable_access();
   access->set_role(EscapeInvalidUtf8(given.role));
   access->set_level(EscapeInvalidUtf8(given.level));
-  access->set_all_volumes(given.all_volumes);
-  access->set_read_only(given.read_only);
   access->set_provisioner(given.provisioner);
-  for (std::string_view name : given.volumes) {
-    proto::GrantedVolume* volume = access->add_volumes();
-    volume->set_read_only(name.ends_with(":ro"));
-    if (name.ends_with(":ro") || name.ends_with(":rw")) name.remove_suffix(3);
-    volume->set_name(EncodeName(name));
-  }
   return given.uid.empty() ? Status::Ok() : FillPinnedUser(given, access->mutable_user());
 }
 
@@ -153,9 +135,6 @@ Status RunSecurityCommand(Context& context, SecurityRequest::Action action, cons
     PrintMessage(*context.err, "cairn", "warning: " + warning);
   return Status::Ok();
 }
-
-// An unset shell variable must not select a default that grants more.
-std::string NeedsValue(const std::string& value) { return value.empty() ? "needs a value" : ""; }
 
 void AddS3KeyOptions(CLI::App& create, SecurityArguments& given) {
   create.add_option("name", given.name, "Of the key, for people")->required();

@@ -1,11 +1,18 @@
 #include "cli/admin/security_text.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <iostream>
 #include <vector>
 
+#include "cli/core/context.h"
 #include "cli/core/format.h"
+#include "common/escape.h"
+#include "common/identity/machine.h"
+#include "common/identity/token.h"
+#include "common/quantity.h"
 
 namespace cairn::cli {
 namespace {
@@ -20,6 +27,13 @@ std::string AccessColumn(const proto::AccessInfo& access) {
   if (access.provisioner()) text += " as provisioner";
   if (access.has_user()) text += fmt::format(" as {}:{}", access.user().uid(), access.user().gid());
   return text;
+}
+
+std::string TokenRoleColumn(const proto::TokenInfo& token) {
+  if (!token.has_machine()) return token.access().role();
+  const std::string& replaced = token.machine().replaces();
+  return fmt::format("machine:{}{}", fmt::join(identity::MachineRoleNames(token.machine().roles()), ","),
+                     replaced.empty() ? "" : ",replaces=" + replaced);
 }
 
 std::string AlignSecurityRows(const std::vector<std::vector<std::string>>& rows) {
@@ -62,7 +76,7 @@ std::string TokenListText(const proto::SecurityResponse& response) {
   if (response.tokens().empty()) return "no token can be used; `cairn token create` makes one\n";
   std::vector<std::vector<std::string>> rows = {{"ID", "NAME", "ROLE", "USES", "EXPIRES", "BY", "ACCESS"}};
   for (const proto::TokenInfo& token : response.tokens()) {
-    rows.push_back({token.id(), token.name(), token.access().role(), std::to_string(token.uses_left()),
+    rows.push_back({token.id(), token.name(), TokenRoleColumn(token), std::to_string(token.uses_left()),
                     IsoTime({.seconds = token.expires_unix_seconds()}), token.created_by(),
                     AccessColumn(token.access())});
   }
@@ -103,6 +117,55 @@ std::string S3KeyListText(const proto::SecurityResponse& response) {
 std::string S3KeyExports(const proto::SecurityResponse& response) {
   return "export AWS_ACCESS_KEY_ID=" + response.keys(0).access_key_id() +
          "\nexport AWS_SECRET_ACCESS_KEY=" + response.secret_access_key() + "\n";
+}
+
+std::string MachineListText(const proto::SecurityResponse& response) {
+  if (response.machines().empty()) return "no machine was set up with `cairn machine init` or `join`\n";
+  std::vector<std::vector<std::string>> rows = {{"NAME", "ADDRESS", "ROLES", "STATE", "SERVER", "SEEN"}};
+  std::string problems;
+  for (const proto::MachineInfo& each : response.machines()) {
+    rows.push_back({each.name(), each.host(), fmt::format("{}", fmt::join(each.roles(), ",")), each.state(),
+                    fmt::format("{}", fmt::join(each.servers(), ",")),
+                    each.seen_unix_seconds() == 0 ? "-" : IsoTime({.seconds = each.seen_unix_seconds()})});
+    if (!each.problem().empty()) problems += "  ! " + each.name() + ": " + each.problem() + "\n";
+  }
+  return AlignSecurityRows(rows) + problems;
+}
+
+Status FillTokenTerms(const TokenArguments& given, proto::SecurityRequest* request) {
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds,
+                         ParseSeconds(given.expires, {.name = "--expires", .minimum = kMillisPerSecond}));
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t uses,
+                         ParseCount(given.uses, {.name = "--uses", .minimum = 1, .maximum = UINT32_MAX}));
+  request->set_lifetime_seconds(seconds);
+  request->set_uses(static_cast<uint32_t>(uses));
+  proto::AccessInfo* access = request->mutable_access();
+  access->set_all_volumes(given.all_volumes);
+  access->set_read_only(given.read_only);
+  for (std::string_view name : given.volumes) {
+    proto::GrantedVolume* volume = access->add_volumes();
+    volume->set_read_only(name.ends_with(":ro"));
+    if (name.ends_with(":ro") || name.ends_with(":rw")) name.remove_suffix(3);
+    volume->set_name(EncodeName(name));
+  }
+  return Status::Ok();
+}
+
+// A token that was broken into lines arrives as several words. At a terminal, reading ends once it is whole.
+Result<proto::JoinToken> ReadJoinToken(const Context& context, const std::vector<std::string>& words) {
+  std::string text;
+  for (const std::string& word : words) text += word;
+  if (text != "-") return identity::DecodeToken(text);
+  text.clear();
+  if (isatty(STDIN_FILENO) == 0) {
+    CAIRN_ASSIGN_OR_RETURN(text, ReadTextStream(std::cin, "standard input"));
+  } else {
+    *context.err << "Token: " << std::flush;
+    for (std::string line;
+         !identity::DecodeToken(text).ok() && std::getline(std::cin, line) && !line.empty();)
+      text += line;
+  }
+  return identity::DecodeToken(text);
 }
 
 }  // namespace cairn::cli

@@ -55,11 +55,19 @@ std::string WithoutPasteMarks(std::string_view text) {
   return bare;
 }
 
+bool HasKnownRoles(const proto::JoinToken& token) {
+  if (token.machine_roles().empty())
+    return token.role() != proto::ROLE_NONE && proto::Role_IsValid(token.role());
+  return token.role() == proto::ROLE_NONE &&
+         std::all_of(token.machine_roles().begin(), token.machine_roles().end(), [](int role) {
+           return role == proto::ROLE_MASTER || role == proto::ROLE_CHUNKSERVER || role == proto::ROLE_HOST;
+         });
+}
+
 bool IsComplete(const proto::JoinToken& token) {
   Uuid cluster;
   return token.authority_fingerprint().size() == 32 && !token.secret().empty() &&
-         Uuid::Parse(token.cluster_id(), &cluster) && token.role() != proto::ROLE_NONE &&
-         proto::Role_IsValid(token.role()) &&
+         Uuid::Parse(token.cluster_id(), &cluster) && HasKnownRoles(token) &&
          static_cast<size_t>(token.masters_size()) <= kMaxMasterAddresses &&
          std::all_of(token.masters().begin(), token.masters().end(),
                      [](const std::string& address) { return net::ParseHostPort(address).ok(); });
@@ -73,7 +81,8 @@ Result<proto::JoinToken> DecodeToken(std::string_view text) {
   const std::string bare = text.size() <= kMaxTokenBytes ? WithoutPasteMarks(text) : "";
   if (!bare.starts_with(kTokenPrefix)) {
     return Status(StatusCode::kInvalidArgument,
-                  "this is not a join token: `cairn token create` prints one, and it begins with cairn1-");
+                  "this is not a join token: `cairn token create` prints one, and it begins with cairn1-"
+                  "; for `cairn machine join`, see `cairn machine invite`");
   }
   const auto bytes = TokenBytes(bare);
   if (!bytes) {

@@ -15,6 +15,9 @@ namespace cairn::identity {
 inline constexpr size_t kMaxTokenBytes = 32 << 10;
 inline constexpr size_t kMaxMasterAddresses = 32;
 
+inline constexpr char kMachineTokenAdvice[] =
+    "this token sets up a whole machine: run `cairn machine join TOKEN` as root. The token was not used";
+
 std::string EncodeToken(const proto::JoinToken& token);
 // Ignores what pasting adds: white space, line breaks, quotes, and a change of case. Otherwise
 // kInvalidArgument, which never quotes the text.

@@ -2,12 +2,14 @@
 
 #include "common/security/principal.h"
 #include "master/state/records.h"
+#include "proto/cairn/machines.pb.h"
 
 namespace cairn::master {
 namespace {
 
 constexpr std::string_view kIdentityKeyPrefix = "security/identity/";
 constexpr std::string_view kJoinTokenKeyPrefix = "security/token/";
+constexpr std::string_view kMachineKeyPrefix = "security/machine/";
 
 template <typename Record>
 std::vector<Record> AccessRecordsUnder(const MetaReader& meta, std::string_view prefix) {
@@ -24,6 +26,8 @@ std::vector<Record> AccessRecordsUnder(const MetaReader& meta, std::string_view 
 
 std::string IdentityKey(uint64_t id) { return keys::Key(kIdentityKeyPrefix, id); }
 std::string JoinTokenKey(const std::string& id) { return std::string(kJoinTokenKeyPrefix) + id; }
+std::string MachineKey(const std::string& id) { return std::string(kMachineKeyPrefix) + id; }
+std::string OwnerKeyOf(ServerId server) { return "security/server/" + keys::Key(uint64_t{server.value()}); }
 
 proto::SecurityRecord LoadSecurityRecord(const MetaReader& meta) {
   return Load<proto::SecurityRecord>(meta, Family::kMeta, kSecurityRecordKey)
@@ -41,12 +45,24 @@ std::optional<proto::IdentityRecord> LoadIdentity(const MetaReader& meta, uint64
   return local;
 }
 
+std::optional<proto::IdentityRecord> LoadServerOwner(const MetaReader& meta, ServerId server) {
+  const std::string stored = meta.Get(Family::kMeta, OwnerKeyOf(server)).value_or("");
+  if (stored.size() != sizeof(uint64_t)) return std::nullopt;
+  auto owner = LoadIdentity(meta, keys::NumberAt(stored, 0));
+  if (owner && IsRevoked(*owner)) owner.reset();
+  return owner;
+}
+
 std::vector<proto::IdentityRecord> AllIdentities(const MetaReader& meta) {
   return AccessRecordsUnder<proto::IdentityRecord>(meta, kIdentityKeyPrefix);
 }
 
 std::vector<proto::TokenRecord> AllJoinTokens(const MetaReader& meta) {
   return AccessRecordsUnder<proto::TokenRecord>(meta, kJoinTokenKeyPrefix);
+}
+
+std::vector<proto::MachineRecord> AllMachines(const MetaReader& meta) {
+  return AccessRecordsUnder<proto::MachineRecord>(meta, kMachineKeyPrefix);
 }
 
 }  // namespace cairn::master

@@ -133,6 +133,15 @@ Result<proto::IdentityRecord> Identities::Add(proto::IdentityRecord identity) {
 
 Result<std::string> Identities::Revoke(proto::IdentityRecord identity, const std::string& by) {
   CAIRN_RETURN_IF_ERROR(CheckRestrainable(identity));
+  return MarkRevoked(std::move(identity), by);
+}
+
+void Identities::RevokeWithMachine(uint64_t id, const std::string& by) {
+  // Only storing a new record can fail.
+  if (auto identity = LoadIdentity(deps_.meta, id)) (void)MarkRevoked(*std::move(identity), by);
+}
+
+Result<std::string> Identities::MarkRevoked(proto::IdentityRecord identity, const std::string& by) {
   if (IsRevoked(identity)) return "identity " + identity.name() + " is revoked already";
   identity.set_revoked_unix_seconds(std::max<int64_t>(deps_.time.wall() / kNanosPerSecond, 1));
   CAIRN_RETURN_IF_ERROR(Store(identity));

@@ -37,8 +37,11 @@ class Identities {
   // These two return a sentence for people.
   Result<std::string> Revoke(proto::IdentityRecord identity, const std::string& by);
   Result<std::string> GrantVolume(const proto::SecurityRequest& request);
+  // Also a master's, which frees its name but cannot take the cluster key back. An unknown id is ignored.
+  void RevokeWithMachine(uint64_t id, const std::string& by);
 
  private:
+  Result<std::string> MarkRevoked(proto::IdentityRecord identity, const std::string& by);
   Status Store(const proto::IdentityRecord& identity);
   Status MakeRoom();
 

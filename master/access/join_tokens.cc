@@ -5,10 +5,10 @@
 #include <algorithm>
 
 #include "common/admin_token.h"
+#include "common/identity/machine.h"
 #include "common/identity/token.h"
 #include "common/quantity.h"
 #include "master/access/access_records.h"
-#include "master/access/grants.h"
 #include "master/access/identities.h"
 #include "master/access/seal.h"
 #include "master/log/batch_writer.h"
@@ -43,22 +43,64 @@ std::vector<proto::TokenRecord> JoinTokens::Usable() const {
   return tokens;
 }
 
-// Spent tokens stay while there is room, so that a refusal can give the reason.
-Status JoinTokens::MakeRoom() {
-  std::vector<proto::TokenRecord> tokens = AllJoinTokens(deps_.writer.reader());
-  if (tokens.size() < kMaxJoinTokens) return Status::Ok();
-  std::erase_if(tokens, [this](const proto::TokenRecord& token) { return IsUsable(token); });
-  if (tokens.empty()) {
-    return {StatusCode::kResourceExhausted, fmt::format("{} tokens are unused, which is the limit: revoke "
-                                                        "some, and make one for many machines with --uses",
-                                                        kMaxJoinTokens)};
-  }
-  const auto oldest = std::ranges::min_element(tokens, {}, &proto::TokenRecord::expires_unix_seconds);
-  deps_.writer.Delete(Family::kMeta, JoinTokenKey(oldest->id()));
-  return Status::Ok();
+Status JoinTokens::CheckRoom(size_t count) const {
+  if (Usable().size() + count <= kMaxJoinTokens) return Status::Ok();
+  return {StatusCode::kResourceExhausted, fmt::format("{} tokens are unused, which is the limit: revoke "
+                                                      "some, and make one for many machines with --uses",
+                                                      kMaxJoinTokens)};
 }
 
-Result<proto::TokenRecord> JoinTokens::Create(const proto::SecurityRequest& request,
+// Spent tokens stay while there is room, so that a refusal can give the reason.
+void JoinTokens::MakeRoom() {
+  std::vector<proto::TokenRecord> tokens = AllJoinTokens(deps_.writer.reader());
+  if (tokens.size() < kMaxJoinTokens) return;
+  std::erase_if(tokens, [this](const proto::TokenRecord& token) { return IsUsable(token); });
+  const auto oldest = std::ranges::min_element(tokens, {}, &proto::TokenRecord::expires_unix_seconds);
+  if (oldest != tokens.end()) Drop(oldest->id());
+}
+
+void JoinTokens::Drop(const std::string& id) { deps_.writer.Delete(Family::kMeta, JoinTokenKey(id)); }
+
+void JoinTokens::Store(const std::string& secret, proto::TokenRecord* token) {
+  if (!Find(secret)) MakeRoom();
+  token->set_secret_hash(HashOfSecret(secret));
+  token->set_id(token->secret_hash().substr(0, kJoinTokenIdDigits));
+  deps_.writer.Put(Family::kMeta, JoinTokenKey(token->id()), token->SerializeAsString());
+}
+
+std::optional<proto::TokenRecord> JoinTokens::Find(const std::string& secret) const {
+  const std::string hash = HashOfSecret(secret);
+  auto token = Load<proto::TokenRecord>(deps_.writer.reader(), Family::kMeta,
+                                        JoinTokenKey(hash.substr(0, kJoinTokenIdDigits)));
+  if (token && !SameSecret(token->secret_hash(), hash)) token.reset();
+  return token;
+}
+
+void JoinTokens::Spend(proto::TokenRecord token) {
+  token.set_uses_left(token.uses_left() - 1);
+  deps_.writer.Put(Family::kMeta, JoinTokenKey(token.id()), token.SerializeAsString());
+}
+
+std::string JoinTokens::PutForRole(proto::TokenRecord token, const std::string& secret) {
+  token.set_expires_unix_seconds(NowSeconds() + static_cast<int64_t>(kDefaultJoinTokenSeconds));
+  Store(secret, &token);
+  return token.id();
+}
+
+Result<proto::TokenRecord> JoinTokens::FindForMachine(const std::string& secret) const {
+  const auto refuse = [](const std::string& why) {
+    return Status(StatusCode::kAccessDenied,
+                  "the token " + why + ": get a new one with `cairn machine invite`");
+  };
+  auto token = Find(secret);
+  if (!token) return refuse("is unknown or was revoked");
+  if (!token->has_machine()) return refuse("is for `cairn join`");
+  if (NowSeconds() >= token->expires_unix_seconds()) return refuse("has expired");
+  if (token->uses_left() == 0) return refuse("was used already");
+  return *std::move(token);
+}
+
+Result<proto::TokenRecord> JoinTokens::Create(proto::TokenRecord token, const proto::SecurityRequest& request,
                                               const std::string& secret) {
   const uint64_t seconds =
       request.lifetime_seconds() == 0 ? kDefaultJoinTokenSeconds : request.lifetime_seconds();
@@ -66,22 +108,22 @@ Result<proto::TokenRecord> JoinTokens::Create(const proto::SecurityRequest& requ
     return Status(StatusCode::kInvalidArgument, "--expires is at most 365 days");
   if (request.uses() > kMaxIdentities)
     return Status(StatusCode::kInvalidArgument, fmt::format("--uses is at most {}", kMaxIdentities));
-  proto::TokenRecord token;
-  CAIRN_ASSIGN_OR_RETURN(*token.mutable_grant(), ResolveGrant(deps_.writer.reader(), request.access()));
   if (!request.name().empty()) CAIRN_RETURN_IF_ERROR(deps_.identities.CheckNewName(request.name()));
-  CAIRN_RETURN_IF_ERROR(MakeRoom());
-  token.set_secret_hash(HashOfSecret(secret));
-  token.set_id(token.secret_hash().substr(0, kJoinTokenIdDigits));
+  CAIRN_RETURN_IF_ERROR(CheckRoom(1));
   token.set_name(request.name());
   token.set_expires_unix_seconds(NowSeconds() + static_cast<int64_t>(seconds));
   token.set_uses_left(std::max(request.uses(), 1U));
   token.set_created_by(request.operator_());
-  deps_.writer.Put(Family::kMeta, JoinTokenKey(token.id()), token.SerializeAsString());
-  deps_.events.Add(
-      Severity::kInfo, "token.created",
-      fmt::format("token {} was created (role {}, uses {}, expires in {})", token.id(),
-                  request.access().role(), token.uses_left(), ExactDuration(seconds * kMillisPerSecond)),
-      {.by = request.operator_()});
+  if (request.dry_run()) return token;
+  Store(secret, &token);
+  const std::string role =
+      token.has_machine()
+          ? fmt::format("machine: {}", fmt::join(identity::MachineRoleNames(token.machine().roles()), ","))
+          : request.access().role();
+  deps_.events.Add(Severity::kInfo, "token.created",
+                   fmt::format("token {} was created (role {}, uses {}, expires in {})", token.id(), role,
+                               token.uses_left(), ExactDuration(seconds * kMillisPerSecond)),
+                   {.by = request.operator_()});
   return token;
 }
 
@@ -91,7 +133,7 @@ Result<std::string> JoinTokens::Revoke(const std::string& name, const std::strin
   std::vector<std::string> ids;
   for (const proto::TokenRecord& token : AllJoinTokens(deps_.writer.reader())) {
     if (name.empty() || (token.id() != id && token.name() != name)) continue;
-    deps_.writer.Delete(Family::kMeta, JoinTokenKey(token.id()));
+    Drop(token.id());
     ids.push_back(token.id());
   }
   // The name is not quoted, because it may be a whole token.
@@ -104,11 +146,9 @@ Result<std::string> JoinTokens::Revoke(const std::string& name, const std::strin
 
 Result<proto::IdentityRecord> JoinTokens::Redeem(const Applicant& applicant) {
   const MetaReader& meta = deps_.writer.reader();
-  const std::string hash = HashOfSecret(applicant.secret);
-  const std::string key = JoinTokenKey(hash.substr(0, kJoinTokenIdDigits));
-  auto token = Load<proto::TokenRecord>(meta, Family::kMeta, key);
-  if (!token || !SameSecret(token->secret_hash(), hash))
-    return JoinRefused("the token is unknown or was revoked");
+  const auto token = Find(applicant.secret);
+  if (!token) return JoinRefused("the token is unknown or was revoked");
+  if (token->has_machine()) return Status(StatusCode::kAccessDenied, identity::kMachineTokenAdvice);
   if (NowSeconds() >= token->expires_unix_seconds()) return JoinRefused("the token has expired");
   for (proto::IdentityRecord& known : AllIdentities(meta)) {
     if (known.token() != token->id() || known.public_key() != applicant.public_key) continue;
@@ -130,8 +170,7 @@ Result<proto::IdentityRecord> JoinTokens::Redeem(const Applicant& applicant) {
   identity.set_token(token->id());
   identity.set_joined_from(applicant.address);
   CAIRN_ASSIGN_OR_RETURN(identity, deps_.identities.Add(identity));
-  token->set_uses_left(token->uses_left() - 1);
-  deps_.writer.Put(Family::kMeta, key, token->SerializeAsString());
+  Spend(*token);
   return identity;
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -35,7 +36,9 @@ class JoinTokens {
 
   explicit JoinTokens(const Deps& deps) : deps_(deps) {}
 
-  Result<proto::TokenRecord> Create(const proto::SecurityRequest& request, const std::string& secret);
+  // `token` has the grants. A dry run stores nothing, and gives it no id.
+  Result<proto::TokenRecord> Create(proto::TokenRecord token, const proto::SecurityRequest& request,
+                                    const std::string& secret);
   // Neither expired nor used up.
   std::vector<proto::TokenRecord> Usable() const;
   // By id, or all with this name. Returns a sentence for people.
@@ -43,10 +46,22 @@ class JoinTokens {
   // Repeated with the same key, it returns the same identity, so a lost reply costs no use.
   Result<proto::IdentityRecord> Redeem(const Applicant& applicant);
 
+  // For machines/.
+
+  // A usable token from `cairn machine invite`.
+  Result<proto::TokenRecord> FindForMachine(const std::string& secret) const;
+  void Spend(proto::TokenRecord token);
+  Status CheckRoom(size_t count) const;
+  // Stores or renews it with the default lifetime, and returns its id. Precondition: CheckRoom.
+  std::string PutForRole(proto::TokenRecord token, const std::string& secret);
+  void Drop(const std::string& id);
+
  private:
   int64_t NowSeconds() const;
   bool IsUsable(const proto::TokenRecord& token) const;
-  Status MakeRoom();
+  std::optional<proto::TokenRecord> Find(const std::string& secret) const;
+  void Store(const std::string& secret, proto::TokenRecord* token);
+  void MakeRoom();
 
   const Deps deps_;
 };

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "common/escape.h"
+#include "common/identity/machine.h"
 #include "common/identity/token.h"
 #include "common/security/certificates.h"
 #include "master/access/access_records.h"
@@ -20,6 +21,9 @@
 #include "master/access/token_addresses.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
+#include "master/machines/machine_enrolment.h"
+#include "master/machines/machine_status.h"
+#include "master/machines/master_machines.h"
 #include "master/runtime/channels.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/capability_keys.h"
@@ -35,7 +39,8 @@ namespace {
 constexpr size_t kJoinSecretBytes = 20;
 constexpr size_t kMaxPeersNamed = 100;
 
-proto::TokenInfo DescribeJoinToken(const MetaReader& meta, const proto::TokenRecord& token) {
+proto::TokenInfo DescribeJoinToken(const MetaReader& meta, const MachineRegistry& machines,
+                                   const proto::TokenRecord& token) {
   proto::TokenInfo info;
   info.set_id(token.id());
   info.set_name(token.name());
@@ -43,6 +48,11 @@ proto::TokenInfo DescribeJoinToken(const MetaReader& meta, const proto::TokenRec
   info.set_expires_unix_seconds(token.expires_unix_seconds());
   info.set_uses_left(token.uses_left());
   info.set_created_by(token.created_by());
+  if (!token.has_machine()) return info;
+  info.mutable_access()->set_role("machine");
+  *info.mutable_machine()->mutable_roles() = token.machine().roles();
+  if (const auto* replaced = machines.Find(token.machine().replaces()))
+    info.mutable_machine()->set_replaces(replaced->name());
   return info;
 }
 
@@ -56,7 +66,9 @@ void SecurityAdmin::Answer(const Request& request, std::function<void(Response)>
     ListIdentities(&response);
   } else if (request.action() == Request::LIST_TOKENS) {
     for (const proto::TokenRecord& token : deps_.tokens.Usable())
-      *response.add_tokens() = DescribeJoinToken(deps_.meta, token);
+      *response.add_tokens() = DescribeJoinToken(deps_.meta, deps_.machines, token);
+  } else if (request.action() == Request::LIST_MACHINES) {
+    ListMachines(deps_.machines, deps_.servers, group_(), &response);
   } else if (request.action() == Request::LIST_PUBLIC) {
     for (const proto::PublicVolume& volume : PublicVolumes(deps_.meta))
       *response.add_public_volumes() = volume;
@@ -165,6 +177,10 @@ Result<std::string> SecurityAdmin::Change(const Request& request, Response* resp
     }
     case Request::CREATE_TOKEN:
       return CreateToken(request, response);
+    case Request::INVITE_MACHINE:
+      return InviteMachine(request, response);
+    case Request::REMOVE_MACHINE:
+      return RemoveMachine(request, response);
     case Request::REVOKE_TOKEN:
       return deps_.tokens.Revoke(request.name(), request.operator_());
     case Request::REVOKE_IDENTITY:
@@ -235,6 +251,33 @@ Result<std::string> SecurityAdmin::SetMode(security::Mode mode, const Request& r
 }
 
 Result<std::string> SecurityAdmin::CreateToken(const Request& request, Response* response) {
+  proto::TokenRecord grants;
+  CAIRN_ASSIGN_OR_RETURN(*grants.mutable_grant(), ResolveGrant(deps_.meta, request.access()));
+  return IssueToken(grants, request, response);
+}
+
+Result<std::string> SecurityAdmin::InviteMachine(const Request& request, Response* response) {
+  CAIRN_ASSIGN_OR_RETURN(const proto::TokenRecord grants,
+                         deps_.enrolment.PlanInvitation(request, group_(), response->mutable_warnings()));
+  return IssueToken(grants, request, response);
+}
+
+// The response names the machine only if this request is the one that removes it.
+Result<std::string> SecurityAdmin::RemoveMachine(const Request& request, Response* response) {
+  const proto::MasterGroupStatus group = group_();
+  CAIRN_ASSIGN_OR_RETURN(const proto::MachineRecord machine, deps_.machines.Named(request.name()));
+  CAIRN_RETURN_IF_ERROR(deps_.removal.Check(machine, group, request.force(), response->mutable_warnings()));
+  if (IsMemberMachine(machine)) {
+    response->add_machines()->set_name(machine.name());
+    if (request.dry_run()) return "machine " + machine.name() + " would be removed";
+    deps_.removal.Begin(machine.id(), group, request.operator_());
+  }
+  const bool leaving = deps_.machines.all().at(machine.id()).state() == proto::MachineRecord::LEAVING;
+  return "machine " + machine.name() + (leaving ? " is leaving" : " is removed");
+}
+
+Result<std::string> SecurityAdmin::IssueToken(const proto::TokenRecord& grants, const Request& request,
+                                              Response* response) {
   const proto::MasterGroupStatus group = group_();
   std::vector<std::string> advertised;
   for (const proto::MasterStatus& master : group.masters())
@@ -248,17 +291,23 @@ Result<std::string> SecurityAdmin::CreateToken(const Request& request, Response*
   CAIRN_ASSIGN_OR_RETURN(*token.mutable_authority_fingerprint(),
                          security::Fingerprint(authority.ca_certificate()));
   CAIRN_ASSIGN_OR_RETURN(*token.mutable_secret(), RandomSecret(kJoinSecretBytes));
-  CAIRN_ASSIGN_OR_RETURN(const proto::TokenRecord record, deps_.tokens.Create(request, token.secret()));
+  CAIRN_ASSIGN_OR_RETURN(const proto::TokenRecord record,
+                         deps_.tokens.Create(grants, request, token.secret()));
+  *response->add_tokens() = DescribeJoinToken(deps_.meta, deps_.machines, record);
+  if (request.dry_run()) return fmt::format("a token would lead to {}", fmt::join(masters.addresses, ", "));
   token.set_cluster_id(authority.cluster());
-  token.set_role(record.grant().role());
+  if (!record.has_machine()) token.set_role(record.grant().role());
+  for (const proto::Role role : identity::IdentityRolesOf(record.machine().roles())) {
+    if (role != proto::ROLE_ADMIN) token.add_machine_roles(role);
+  }
   token.set_expires_unix_seconds(record.expires_unix_seconds());
   token.mutable_masters()->Add(masters.addresses.begin(), masters.addresses.end());
   response->set_token(identity::EncodeToken(token));
-  *response->add_tokens() = DescribeJoinToken(deps_.meta, record);
   if (masters.only_loopback && request.addresses().empty()) {
     response->add_warnings(
-        "the token names only a loopback address, which other machines cannot reach: see --address, "
-        "and the master's --listen and --advertise");
+        fmt::format("the token names only a loopback address, which other machines cannot reach: see {}the "
+                    "master's --listen and --advertise",
+                    record.has_machine() ? "" : "--address, and "));
   }
   return fmt::format("token {} leads to {}", record.id(), fmt::join(masters.addresses, ", "));
 }

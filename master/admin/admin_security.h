@@ -1,4 +1,5 @@
-// Administration of the security mode, join tokens and identities. The caller's rights were checked before.
+// Administration of the security mode, join tokens, identities and machines. The caller's rights were checked
+// before.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -21,6 +22,9 @@ class CommitPipeline;
 class EventLog;
 class Identities;
 class JoinTokens;
+class MachineEnrolment;
+class MachineRegistry;
+class MachineRemoval;
 class MetaReader;
 class RoundClock;
 class ServerRegistry;
@@ -41,6 +45,9 @@ class SecurityAdmin {
     const SessionRegistry& sessions;
     CapabilityKeys& capability_keys;
     const RoundClock& time;
+    const MachineRegistry& machines;
+    MachineRemoval& removal;
+    const MachineEnrolment& enrolment;
   };
 
   explicit SecurityAdmin(const Deps& deps) : deps_(deps) {}
@@ -63,6 +70,10 @@ class SecurityAdmin {
   Result<std::string> Enforce(const Request& request, Response* response);
   Result<std::string> SetMode(security::Mode mode, const Request& request);
   Result<std::string> CreateToken(const Request& request, Response* response);
+  Result<std::string> InviteMachine(const Request& request, Response* response);
+  Result<std::string> IssueToken(const proto::TokenRecord& grants, const Request& request,
+                                 Response* response);
+  Result<std::string> RemoveMachine(const Request& request, Response* response);
   Result<std::string> RevokeIdentity(const Request& request, Response* response);
   Result<std::string> CreateS3Key(const Request& request, Response* response);
   Result<std::string> RevokeS3Key(const Request& request);

@@ -24,6 +24,7 @@
 #include "master/health/token_findings.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
+#include "master/machines/machine_status.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/restore_report.h"
 #include "master/repair/content_comparer.h"
@@ -334,6 +335,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   deps_.cold.FillStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   AddTokenFindings(deps_.meta, deps_.time.wall() / kNanosPerSecond, response);
+  AddMachineFindings(deps_.machines, group, response);
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   AddFeedStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);

@@ -16,6 +16,7 @@ class CommitPipeline;
 class ContentComparer;
 class HealthWatch;
 class LeaseTable;
+class MachineRegistry;
 class MetaReader;
 class MetadataAdmin;
 class Rebalancer;
@@ -53,6 +54,7 @@ class StatusAdmin {
     const LeaseTable& leases;
     const ColdKeeper& cold;
     const RollbackAdmin& rollbacks;
+    const MachineRegistry& machines;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}

@@ -310,6 +310,12 @@ const std::vector<Api::Route>& Api::Routes() {
          list.set_action(proto::SecurityRequest::LIST_IDENTITIES);
          return Ask(calls, &Stub::Security, list);
        }},
+      {"GET", "/api/machines",
+       [](Api&, Calls& calls, const Request&) {
+         proto::SecurityRequest list;
+         list.set_action(proto::SecurityRequest::LIST_MACHINES);
+         return Ask(calls, &Stub::Security, list);
+       }},
       {"GET", "/api/s3-keys",
        [](Api&, Calls& calls, const Request&) {
          proto::SecurityRequest list;

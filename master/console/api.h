@@ -10,7 +10,7 @@
 //   POST /api/server (ChangeServerRequest)   /api/rebalance (RebalanceRequest)
 //   POST /api/handover (HandoverRequest)   /api/remove-master (RemoveMasterRequest)
 //   POST /api/evict (EvictSessionRequest)
-//   GET  /api/volumes /api/quotas /api/identities /api/trash?after=N /api/snapshots?volume=ID   /api/parse?size=TEXT
+//   GET  /api/volumes /api/quotas /api/identities /api/machines /api/trash?after=N /api/snapshots?volume=ID   /api/parse?size=TEXT
 //   POST /api/volumes (VolumesRequest)   /api/quotas (QuotasRequest)   /api/security (SecurityRequest)
 //   POST /api/trash (TrashRequest)
 //

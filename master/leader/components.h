@@ -60,6 +60,7 @@
 #include "master/log/metadata_log.h"
 #include "master/log/outbox.h"
 #include "master/log/space_guard.h"
+#include "master/machines/machine_requests.h"
 #include "master/quota/credit_table.h"
 #include "master/quota/usage_keeper.h"
 #include "master/quota/writer_wait.h"
@@ -271,6 +272,13 @@ struct Components {
 
   // feed/
   FeedService feeds;
+
+  // machines/
+  MachineRegistry machines{time, pipeline};
+  MachineRemoval machine_removal{{meta, events, identities, join_tokens, servers, machines}};
+  MachineEnrolment machine_enrolment{{meta, events, join_tokens, machines, machine_removal}};
+  MachineRequests machine_requests{
+      {time, meta, events, servers, machines, machine_removal, machine_enrolment}};
 
   // admin/
   MetadataAdmin metadata_admin;

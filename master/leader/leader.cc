@@ -45,6 +45,7 @@ Status Leader::Start() {
   if (new_cluster) parts_->pipeline.Put(Family::kMeta, kTailsByDefaultKey, "");
   parts_->Tune();
   CAIRN_RETURN_IF_ERROR(parts_->access.Start(new_cluster));
+  CAIRN_RETURN_IF_ERROR(parts_->machines.Start());
   CAIRN_ASSIGN_OR_RETURN(parts_->identity.incarnation,
                          parts_->tail.Start(wall_ns, parts_->pipeline.log_index()));
   for (const ServerEntry& server : AllServers(parts_->meta))

@@ -16,8 +16,22 @@
 #include "master/store/feature_level.h"
 #include "master/store/meta_txn.h"
 #include "master/store/rocksdb_store.h"
+#include "proto/cairn/machines.pb.h"
 
 namespace cairn::master {
+namespace {
+
+// A machine's secret would fetch the new keys. Returns a line for the report.
+std::string ForgetAllMachines(MetaTxn* txn) {
+  const std::vector<proto::MachineRecord> machines = AllMachines(*txn);
+  if (machines.empty()) return "";
+  for (const proto::MachineRecord& machine : machines) txn->Delete(Family::kMeta, MachineKey(machine.id()));
+  txn->Delete(Family::kMeta, kEtcdFoundingKey);
+  return "The list of machines is empty now: run `cairn machine init --adopt` here, and on the others `cairn "
+         "machine leave --force` and the line that it prints.\n";
+}
+
+}  // namespace
 
 Result<std::string> ReplaceAuthority(const std::string& store_directory, const SecurityOptions& options,
                                      const std::string& admin_token_file) {
@@ -75,6 +89,7 @@ Result<std::string> ReplaceAuthority(const std::string& store_directory, const S
     txn.Delete(Family::kMeta, S3KeyRecordKey(s3_key.id()));
     report += fmt::format("  {} (S3 key; create it again)\n", s3_key.name());
   }
+  report += ForgetAllMachines(&txn);
   CAIRN_RETURN_IF_ERROR(store->Commit(&txn));
   CAIRN_RETURN_IF_ERROR(store->SyncLog());
   return report;
@@ -95,6 +110,7 @@ std::string SecurityAfterRestore(const std::string& store_directory, const Secur
       "must join again; check `cairn identity list` and `cairn token list`",
       security::ModeName(static_cast<security::Mode>(record.mode())));
   if (!AllS3Keys(*(*store)->Latest()).empty()) text += ", and likewise `cairn s3 key list`";
+  if (!AllMachines(*(*store)->Latest()).empty()) text += ", and `cairn machine list`";
   const Status unsealed = key.ok() ? UnsealAuthority(record, *key).status() : key.status();
   if (!unsealed.ok())
     text += ". The master cannot start yet, because " + ExplainMissingKey(options, unsealed);

@@ -85,7 +85,8 @@ NeedTable MakeNeedTable() {
       Depending<proto::SecurityRequest>([](const auto& r) {
         using Request = proto::SecurityRequest;
         return r.action() == Request::STATUS || r.action() == Request::LIST_IDENTITIES ||
-                       r.action() == Request::LIST_S3_KEYS || r.action() == Request::LIST_PUBLIC
+                       r.action() == Request::LIST_S3_KEYS || r.action() == Request::LIST_PUBLIC ||
+                       r.action() == Request::LIST_MACHINES
                    ? kToView
                    : kToOwn;
       }),

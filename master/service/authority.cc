@@ -4,6 +4,7 @@
 
 #include "common/log.h"
 #include "common/net/tls_context.h"
+#include "common/security/hmac.h"
 #include "master/access/access_records.h"
 #include "master/access/cluster_key.h"
 #include "master/access/seal.h"
@@ -169,6 +170,13 @@ Result<std::string> Authority::cluster_key() const {
   MutexLock lock(mu_);
   if (!unsealed_) return WhySealed();
   return unsealed_->cluster_key;
+}
+
+Result<std::string> Authority::EtcdSeed() const {
+  MutexLock lock(mu_);
+  if (!unsealed_) return WhySealed();
+  // Several clusters may have been given the same authority.
+  return security::HmacSha256(unsealed_->ca.key).Of("cairn etcd seed " + unsealed_->cluster.ToString());
 }
 
 std::string Authority::key_id() const {

@@ -47,6 +47,8 @@ class Authority final : public net::LinkSecurity {
   Result<security::KeyPair> IssueForHosts(std::vector<std::string> hosts) const;
   // For a master that joins.
   Result<std::string> cluster_key() const;
+  // For masters' machines, which derive etcd's authority from it.
+  Result<std::string> EtcdSeed() const;
 
   // For the Leadership.
 

@@ -8,6 +8,7 @@
 
 #include "common/metrics/metrics.h"
 #include "master/health/token_findings.h"
+#include "master/machines/machine_status.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -336,6 +337,8 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   });
   gauge("cairn_master_tokens_running_out", "Join tokens for many machines that are nearly or wholly spent",
         [](const StatusResponse& status) { return Values{One(Number(CountTokenFindings(status)))}; });
+  gauge("cairn_master_machine_warnings", "Servers whose set-up reports a problem, and masters' machines that are silent; at most 10",
+        [](const StatusResponse& status) { return Values{One(Number(CountMachineWarnings(status)))}; });
   gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });
   gauge("cairn_master_server_unreachable", "1: it is up, but its advertised address does not work", [](const StatusResponse& status) {

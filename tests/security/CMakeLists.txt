@@ -8,3 +8,4 @@ endforeach()
 
 cairn_test(capability_test SOURCES capability_test.cc DEPS cairn_chunkserver_access cairn_client_access)
 cairn_test(seal_test SOURCES seal_test.cc DEPS cairn_master_core)
+cairn_test(master_machines_test SOURCES master_machines_test.cc DEPS cairn_master_fakes cairn_master_core)

@@ -25,7 +25,7 @@ GRPC_ROWS = {
         Fsck.FSCK_CHECK Fsck.FSCK_PREVIEW Quarantine.QUARANTINE_LIST Quarantine.QUARANTINE_LIST_HELD
         Rebalance.REBALANCE_STATUS Rebalance.REBALANCE_PLAN Security.STATUS Security.LIST_IDENTITIES
         Volumes.LIST Snapshots.LIST Quotas.LIST Trash.TRASH_LIST Security.LIST_S3_KEYS Settings Inspect
-        Security.LIST_PUBLIC Rollbacks""",
+        Security.LIST_PUBLIC Security.LIST_MACHINES Rollbacks""",
     OPERATE: """BreakLocks EvictSession LogLevel SetServer Handover Remove Digest Digest.place
         ChangeServer.SERVER_ACTION_UNSPECIFIED ChangeServer.SERVER_DRAIN ChangeServer.SERVER_UNDRAIN
         ChangeServer.SERVER_MAINTENANCE ChangeServer.SERVER_REMOVE ChangeDisk.DISK_ACTION_UNSPECIFIED
@@ -38,7 +38,7 @@ GRPC_ROWS = {
         Security.ENABLE Security.ENFORCE Security.RELAX Security.ROTATE_KEYS Security.CREATE_TOKEN
         Security.LIST_TOKENS Security.REVOKE_TOKEN Security.REVOKE_IDENTITY Security.GRANT_VOLUME
         Snapshots.RESTORE Quarantine.QUARANTINE_READ Security.CREATE_S3_KEY Security.REVOKE_S3_KEY
-        Security.ALLOW_PUBLIC Security.DENY_PUBLIC
+        Security.ALLOW_PUBLIC Security.DENY_PUBLIC Security.INVITE_MACHINE Security.REMOVE_MACHINE
         Volumes.CREATE Volumes.SET Volumes.REMOVE Trash.TRASH_RESTORE Trash.TRASH_PURGE""",
     MASTER: "Seed",
 }

@@ -153,7 +153,8 @@ def outsiders_get_no_session(_):
 
 
 def joining_needs_a_token_or_an_identity(_):
-    values = dict(secret=b"x" * 32, renew=True, local=pb.ROLE_NONE, sealed_authority=True)
+    values = dict(secret=b"x" * 32, renew=True, local=pb.ROLE_NONE, sealed_authority=True,
+                  machine=pb.MachineRequest(secret=b"x" * 32).SerializeToString())
     for identity in (*world.outsiders.values(), world.right, world.read_only):
         with Link(world.master, identity, "cairn-probe") as link:
             link.send_frame(FRAMES["kProbe"])

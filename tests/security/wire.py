@@ -29,7 +29,7 @@ def load_protos():
         sys.path.insert(0, folder)
         names = {}
         for name in ("types", "session", "cluster", "identity", "admin", "masters", "snapshot_ops",
-                     "transactions", "feed", "compare", "objects"):
+                     "transactions", "feed", "compare", "objects", "machines"):
             names.update(vars(importlib.import_module(f"proto.cairn.{name}_pb2")))
         sys.path.remove(folder)
     return SimpleNamespace(**names)

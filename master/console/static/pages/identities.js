@@ -27,14 +27,27 @@ function volumesOf(access) {
   return [...all, ...access.volumes].map((one) => `${one.name}${one.read_only ? " (read-only)" : ""}`).join(", ") || "–";
 }
 
+const kMachineStates = { ready: "ok", waiting: "info" };
+
+const machines = (all) => all.length > 0 && flushCard("Machines", null, table(
+  [{ title: "Machine", text: true }, { title: "Address", wide: true }, { title: "Roles", text: true }, { title: "State" },
+   { title: "Seen", wide: true }, { title: "Problem", text: true }],
+  all.map((one) => [one.name, h("code", {}, one.host), one.roles.join(", "), tag(kMachineStates[one.state] || "warn", one.state),
+    f.n(one.seen_unix_seconds) ? f.dateTime(one.seen_unix_seconds * 1000) : "–", one.problem])));
+
 export default {
   title: "Identities",
-  load: () => get("identities"),
+  async load() {
+    // During an upgrade the leader may be of a release that lists no machines.
+    const [joined, listed] = await Promise.all([get("identities"), get("machines").catch(() => ({ machines: [] }))]);
+    return { identities: joined.identities, machines: listed.machines };
+  },
   view({ data, status }) {
     const mode = securityMode(status), [text, command] = kModes[mode];
     return [
       head("Identities"),
       card("Security", tag(mode === "enforced" ? "ok" : "warn", mode), h("p", {}, text, h("code", {}, command), ".")),
+      machines(data.machines),
       flushCard(null, null, table(
         [{ title: "Name", text: true }, { title: "Role" }, { title: "Volumes", text: true }, { title: "Joined", text: true, wide: true },
          { title: "Connections", num: true }, { title: "Action" }],
