@@ -16,7 +16,6 @@
 #include "cli/admin/admin_client.h"
 #include "cli/core/policy_text.h"
 #include "cli/core/process.h"
-#include "cli/local/etcd_certificates.h"
 #include "cli/local/etcd_members.h"
 #include "cli/local/waiting.h"
 #include "common/admin_token.h"

@@ -22,7 +22,7 @@ namespace {
 bool IsOfLocalCluster(const std::string& name) {
   constexpr const char* kNames =
       "@(master*([0-9])|cs+([0-9])|etcd+([0-9])|etcdctl|mount|s3|s3.env|lock|console-url|cluster-key|metrics-targets.json)"
-      "*(.@(pid|address|log|err|console-url|deleting|new|tmp|+([0-9])|before-*))";
+      "*(.@(id|pid|address|log|err|console-url|deleting|new|tmp|+([0-9])|before-*))";
   return fnmatch(kNames, name.c_str(), FNM_EXTMATCH) == 0;
 }
 

@@ -1,51 +1,81 @@
 #include "cli/local/etcd_members.h"
 
 #include <fmt/format.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <cstdio>
 #include <cstdlib>
-#include <sstream>
 
 #include "cli/core/process.h"
-#include "cli/local/etcd_certificates.h"
+#include "cli/etcd/certificates.h"
+#include "cli/etcd/members.h"
 #include "cli/local/waiting.h"
+#include "common/clock.h"
+#include "common/daemon.h"
+#include "common/durable_files.h"
+#include "common/security/certificates.h"
 
 namespace cairn::cli {
 namespace {
 
 constexpr int64_t kReadmitTimeoutMs = 20'000;
+constexpr int64_t kLocalEtcdCertificateSeconds = int64_t{20} * 365 * 24 * 3600;
 
-Result<std::string> FindInPath(const std::string& program, const std::string& package) {
-  const char* variable = std::getenv("PATH");
-  std::istringstream folders(variable != nullptr ? variable : "/usr/local/bin:/usr/bin");
-  for (std::string folder; std::getline(folders, folder, ':');) {
-    std::string path = folder + "/" + program;
-    if (!folder.empty() && access(path.c_str(), X_OK) == 0) return path;
-  }
-  return Status(StatusCode::kFailedPrecondition,
-                fmt::format("several masters need the program {}, which is not in PATH: install version 3.4 "
-                            "or later (Debian: {})",
-                            program, package));
+std::string EtcdTlsFolder(const LocalLayout& layout) { return layout.directory() + "/etcd-tls"; }
+
+EtcdTlsFiles LocalEtcdFiles(const LocalLayout& layout) {
+  const std::string folder = EtcdTlsFolder(layout);
+  return {.authority = folder + "/ca.pem", .certificate = folder + "/cert.pem", .key = folder + "/key.pem"};
 }
 
-Status TryToReadmit(const std::string& etcdctl, const LocalLayout& layout, const LocalPart& member) {
-  const auto run = [&](std::vector<std::string> line) {
-    line.insert(line.begin(), {etcdctl, "--endpoints=" + EtcdEndpoints(layout), "member"});
-    for (const std::string& flag : EtcdClientTlsFlags(layout, "--")) line.push_back(flag);
-    return RunForOutput(line, layout.ErrorFile(member.name), EtcdEnvironment(layout, member.name));
-  };
-  CAIRN_ASSIGN_OR_RETURN(const std::string list, run({"list"}));
-  std::istringstream rows(list);  // id, state, name, peer URL, client URL, ...
-  for (std::string row; std::getline(rows, row);) {
-    if (row.find(", " + EtcdUrl(layout, member.peer) + ",") == std::string::npos) continue;
-    CAIRN_RETURN_IF_ERROR(run({"remove", row.substr(0, row.find(','))}).status());
+std::string EtcdUrl(const LocalLayout& layout, const std::string& address) {
+  return (layout.etcd_tls ? "https://" : "http://") + address;
+}
+
+Status TryToReadmit(const LocalLayout& layout, const LocalPart& member) {
+  const Etcdctl etcdctl(EtcdClientTlsFlags(layout, "--"));
+  std::vector<std::string> urls;
+  for (const std::string& address : layout.AddressesOf(PartKind::kEtcd)) {
+    if (address != member.address) urls.push_back(EtcdUrl(layout, address));
   }
-  return run({"add", member.name, "--peer-urls=" + EtcdUrl(layout, member.peer)}).status();
+  CAIRN_ASSIGN_OR_RETURN(const EtcdMembership members, etcdctl.List(urls));
+  const std::string peer_url = EtcdUrl(layout, member.peer);
+  if (const EtcdPeer* former = FindEtcdPeer(members, peer_url))
+    CAIRN_RETURN_IF_ERROR(etcdctl.Remove(members, former->id));
+  return etcdctl.Add(members, {.name = member.name, .peer_url = peer_url});
 }
 
 }  // namespace
 
-Result<std::string> FindEtcd() { return FindInPath(BinaryName(PartKind::kEtcd), "etcd-server"); }
+Status EnsureEtcdCertificates(const LocalLayout& layout) {
+  const std::string folder = EtcdTlsFolder(layout);
+  if (!layout.etcd_tls || access((folder + "/ca.pem").c_str(), F_OK) == 0) return Status::Ok();
+  EtcdCertificateOrder order{.hosts = {"127.0.0.1"},
+                             .now_unix_seconds = SystemClock::Get()->WallNanos() / kNanosPerSecond,
+                             .lifetime_seconds = kLocalEtcdCertificateSeconds};
+  CAIRN_ASSIGN_OR_RETURN(order.seed, security::NewPrivateKey());  // any secret will do
+  CAIRN_ASSIGN_OR_RETURN(const EtcdPems made, RenewedEtcdPems({}, order));
+
+  const std::string draft = folder + ".new";
+  if (mkdir(draft.c_str(), 0700) != 0 && errno != EEXIST) return ErrnoStatus(errno, "mkdir " + draft);
+  CAIRN_RETURN_IF_ERROR(WriteFileAtomically(draft + "/ca.pem", made.authority));
+  CAIRN_RETURN_IF_ERROR(WriteFileAtomically(draft + "/cert.pem", made.certificate));
+  CAIRN_RETURN_IF_ERROR(WriteFileAtomically(draft + "/key.pem", made.key));
+  if (chmod((draft + "/key.pem").c_str(), 0600) != 0) return ErrnoStatus(errno, "chmod in " + draft);
+  CAIRN_RETURN_IF_ERROR(SyncTree(draft));
+  if (rename(draft.c_str(), folder.c_str()) != 0)
+    return ErrnoStatus(errno, "create " + folder + ", which must be absent or empty");
+  return SyncDirectory(layout.directory());
+}
+
+std::vector<std::string> EtcdClientTlsFlags(const LocalLayout& layout, const std::string& prefix) {
+  if (!layout.etcd_tls) return {};
+  return EtcdFlags(prefix, LocalEtcdFiles(layout).ForClient());
+}
+
+Result<std::string> FindEtcd() { return FindEtcdProgram("etcd"); }
 
 std::string EtcdEndpoints(const LocalLayout& layout) {
   return fmt::format("{}", fmt::join(layout.AddressesOf(PartKind::kEtcd), ","));
@@ -76,7 +106,8 @@ Result<std::vector<std::string>> EtcdCommandLine(const LocalLayout& layout, cons
                                 "--enable-grpc-gateway=false",
                                 "--logger=zap",
                                 "--log-outputs=stderr"};
-  for (const std::string& flag : EtcdServerTlsFlags(layout)) line.push_back(flag);
+  if (!layout.etcd_tls) return line;
+  for (const std::string& flag : EtcdFlags("--", LocalEtcdFiles(layout).ForMember())) line.push_back(flag);
   return line;
 }
 
@@ -99,11 +130,11 @@ std::string WipedEtcdMember(const LocalLayout& layout) {
 }
 
 Status ReadmitEtcdMember(const LocalLayout& layout, const LocalPart& member) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string etcdctl, FindInPath("etcdctl", "etcd-client"));
+  CAIRN_RETURN_IF_ERROR(FindEtcdProgram("etcdctl").status());
   Status last;
   // etcd changes its membership only when the members have been connected for five seconds.
   const auto readmitted = [&] {
-    last = TryToReadmit(etcdctl, layout, member);
+    last = TryToReadmit(layout, member);
     return last.ok();
   };
   if (WaitUntil(kReadmitTimeoutMs, readmitted, 500)) return Status::Ok();

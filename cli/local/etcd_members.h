@@ -12,6 +12,12 @@ namespace cairn::cli {
 
 inline constexpr int kLocalEtcdMembers = 3;
 
+// Makes the certificate that keeps the machine's other users out of etcd, if it is needed and missing.
+// Members and masters share it, and its authority's key is discarded.
+Status EnsureEtcdCertificates(const LocalLayout& layout);
+// `prefix` is "--" for etcdctl and "--etcd-" for a master.
+std::vector<std::string> EtcdClientTlsFlags(const LocalLayout& layout, const std::string& prefix);
+
 // The path of etcd, or an error that says how to install it.
 Result<std::string> FindEtcd();
 // The value of the masters' --etcd.

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/security/hmac.h"
 #include "common/security/principal_uri.h"
 #include "common/security/x509.h"
 
@@ -105,6 +106,17 @@ std::string AlternativeNames(const CertificateOrder& order) {
   return names;
 }
 
+Result<KeyPair> SelfSignedAuthority(const std::string& name, const x509::Key& key, int64_t now_unix_seconds) {
+  CertificateDraft draft(name, key.get(), nullptr);
+  draft.SetValidity(now_unix_seconds, kAuthoritySeconds);
+  draft.Extend(NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
+  draft.Extend(NID_key_usage, "critical,keyCertSign");
+  KeyPair authority;
+  CAIRN_ASSIGN_OR_RETURN(authority.certificate, draft.Sign(key.get()));
+  CAIRN_ASSIGN_OR_RETURN(authority.key, x509::PrivateKeyPem(key.get()));
+  return authority;
+}
+
 }  // namespace
 
 Result<std::string> NewPrivateKey() {
@@ -119,14 +131,23 @@ Result<std::string> PublicKeyOf(std::string_view private_key) {
 
 Result<KeyPair> NewAuthority(const std::string& name, int64_t now_unix_seconds) {
   CAIRN_ASSIGN_OR_RETURN(const x509::Key key, GenerateP256());
-  CertificateDraft draft(name, key.get(), nullptr);
-  draft.SetValidity(now_unix_seconds, kAuthoritySeconds);
-  draft.Extend(NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
-  draft.Extend(NID_key_usage, "critical,keyCertSign");
-  KeyPair authority;
-  CAIRN_ASSIGN_OR_RETURN(authority.certificate, draft.Sign(key.get()));
-  CAIRN_ASSIGN_OR_RETURN(authority.key, x509::PrivateKeyPem(key.get()));
-  return authority;
+  return SelfSignedAuthority(name, key, now_unix_seconds);
+}
+
+Result<KeyPair> DeriveAuthority(const std::string& name, std::string_view seed) {
+  constexpr int64_t kStartUnixSeconds = 1'577'836'800;  // 2020, so that no machine's clock matters
+  if (seed.size() < 32) return Status(StatusCode::kInvalidArgument, "an authority's seed needs 32 bytes");
+  x509::InitLibrary();
+  // Running clusters depend on this derivation.
+  std::string scalar = HmacSha256(seed).Of(name);
+  scalar[0] = static_cast<char>(scalar[0] & 0x7f);  // below the order of P-256
+  // An ECPrivateKey (RFC 5915) without the optional public key, which OpenSSL then computes.
+  const std::string der =
+      "\x30\x31\x02\x01\x01\x04\x20" + scalar + "\xa0\x0a\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
+  const auto* bytes = reinterpret_cast<const unsigned char*>(der.data());
+  const x509::Key key(d2i_PrivateKey(EVP_PKEY_EC, nullptr, &bytes, std::ssize(der)));
+  if (!key) return x509::Failure(StatusCode::kIoError, "cannot derive a key");
+  return SelfSignedAuthority(name, key, kStartUnixSeconds);
 }
 
 Status CheckAuthority(const KeyPair& authority) {
@@ -173,6 +194,23 @@ Result<CertificateFacts> ReadCertificate(std::string_view certificate) {
   facts.issued_unix_seconds = x509::UnixSeconds(X509_get0_notBefore(first)) + kBackdateSeconds;
   facts.expires_unix_seconds = x509::UnixSeconds(X509_get0_notAfter(first));
   return facts;
+}
+
+bool IsIssuedBy(std::string_view certificate, std::string_view authority) {
+  const auto chain = x509::ParseChain(certificate);
+  const auto issuer = x509::ParseChain(authority);
+  return chain.ok() && issuer.ok() && x509::SignedBy(chain->front().get(), issuer->front().get());
+}
+
+bool CertifiesHosts(std::string_view certificate, const std::vector<std::string>& hosts) {
+  const auto chain = x509::ParseChain(certificate);
+  const auto named = [&chain](std::string host) {
+    while (host.ends_with('.')) host.pop_back();
+    X509* const first = chain->front().get();
+    return X509_check_ip_asc(first, host.c_str(), 0) == 1 ||
+           X509_check_host(first, host.c_str(), host.size(), 0, nullptr) == 1;
+  };
+  return chain.ok() && std::ranges::all_of(hosts, named);
 }
 
 std::vector<int64_t> ExpiriesOf(std::string_view certificates) {

@@ -36,11 +36,17 @@ struct CertificateOrder {
 Result<std::string> NewPrivateKey();
 Result<std::string> PublicKeyOf(std::string_view private_key);
 Result<KeyPair> NewAuthority(const std::string& name, int64_t now_unix_seconds);
+// The same secret `seed`, of at least 32 bytes, gives the same key. The certificates of two calls differ in
+// their bytes, but each verifies what the other has issued.
+Result<KeyPair> DeriveAuthority(const std::string& name, std::string_view seed);
 // Whether an operator's certificate may sign others, and matches its key.
 Status CheckAuthority(const KeyPair& authority);
 Result<std::string> IssueCertificate(const KeyPair& authority, const CertificateOrder& order);
 // Does not verify the signature.
 Result<CertificateFacts> ReadCertificate(std::string_view certificate);
+// These ignore dates, and are false for text that is no certificate.
+bool IsIssuedBy(std::string_view certificate, std::string_view authority);
+bool CertifiesHosts(std::string_view certificate, const std::vector<std::string>& hosts);
 // When each certificate of a chain or bundle expires, in Unix seconds; empty if the text has none.
 std::vector<int64_t> ExpiriesOf(std::string_view certificates);
 // The 32 bytes of SHA-256 over the first certificate's DER form.
