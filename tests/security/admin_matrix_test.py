@@ -49,7 +49,7 @@ HTTP_ROWS = [
     *((VIEW, route, None) for route in ("sessions", "locks", "rebalance", "events", "chunk?chunk=9", "trash",
                                         "browse?path=/&max=9", "server-chunks?server=1", "volumes", "quotas",
                                         "snapshots?volume=0", "activity", "rollbacks",
-                                        "identities", "s3-keys")),
+                                        "identities", "s3-keys", "machines")),
     (VIEW, "whatif", {"servers": [1]}),
     (VIEW, "server", {"server": 1, "action": "SERVER_DRAIN", "preview": True}),
     (OPERATE, "server", {"server": 99, "action": "SERVER_DRAIN"}),
