@@ -2,10 +2,18 @@
 cairn_library(cairn_cli_local
   SOURCES core/config.cc core/context.cc core/format.cc core/json_file.cc core/parse.cc core/policy_text.cc
           local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_restart.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
-          local/etcd_certificates.cc local/etcd_members.cc local/gateway.cc local/masters.cc local/waiting.cc
+          etcd/certificates.cc etcd/members.cc local/etcd_members.cc local/gateway.cc local/masters.cc local/waiting.cc
           admin/admin_client.cc admin/status_text.cc admin/cold_text.cc admin/security_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net cairn_config fmt::fmt)
 cairn_cold_code(cairn_cli_local)
+
+# `cairn machine`.
+cairn_library(cairn_cli_machine
+  SOURCES machine/changes.cc machine/checks.cc machine/cluster_link.cc machine/config_edits.cc machine/credentials.cc machine/disks.cc
+          machine/master_plan.cc machine/master_role.cc machine/mounts.cc machine/network.cc machine/services.cc machine/set_up.cc
+          machine/sync.cc machine/system.cc machine/commands.cc machine/registry_commands.cc
+  DEPS cairn_cli_local OpenSSL::Crypto nlohmann_json::nlohmann_json)
+cairn_cold_code(cairn_cli_machine)
 
 # Command families (each parses its own options). The client and OpenSSL do the work on file data.
 cairn_library(cairn_cli
@@ -30,13 +38,13 @@ cairn_library(cairn_cli
           admin/rebalance_commands.cc admin/security_commands.cc admin/server_commands.cc admin/target.cc
           admin/rolled_back_files.cc admin/trash_commands.cc admin/verify_masters.cc admin/volume_commands.cc core/app.cc core/command_names.cc
           core/command_groups.cc core/empty_selectors.cc feed/change_search.cc
-          doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc
+          doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc doctor/unit_checks.cc
           feed/feed_commands.cc feed/watch_command.cc local/commands.cc mirror/mirror_commands.cc mirror/mirror_loop.cc
           mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
           snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc
           snapshots/snapshot_commands.cc snapshots/snapshot_volume.cc snapshots/stream_commands.cc
           files/entry_text.cc files/list.cc  # last, since they declare the name `json`
-  DEPS cairn_cli_local cairn_settings cairn_client_snapshots cairn_command_pages cairn_stripes OpenSSL::Crypto nlohmann_json::nlohmann_json)
+  DEPS cairn_cli_local cairn_cli_machine cairn_settings cairn_client_snapshots cairn_command_pages cairn_stripes OpenSSL::Crypto nlohmann_json::nlohmann_json)
 cairn_cold_code(cairn_cli)
 target_link_libraries(cairn_cli PRIVATE cairn_version)
 

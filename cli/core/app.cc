@@ -13,6 +13,7 @@
 #include "cli/core/config.h"
 #include "cli/core/empty_selectors.h"
 #include "cli/core/find_expression.h"
+#include "cli/machine/commands.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
 #include "common/flag_values.h"
@@ -121,6 +122,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterBenchCommand(app, context);
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);
+  RegisterMachineCommands(app, context);
   CLI::App* version = app.add_subcommand("version", "Version of this program");
   version->callback([&context] { *context.out << "cairn " << BuildVersion() << std::endl; });
   std::vector<std::string> topic;

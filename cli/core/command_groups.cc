@@ -18,7 +18,7 @@ constexpr std::pair<const char*, const char*> kCommandsByTask[] = {
     {"Transactions, records and changes", "transaction swap version-of record feed watch"},
     {"Volumes and policies", "volume policy quota"},
     {"Health and load", "status doctor events top bench console"},
-    {"Servers and settings", "server disk rebalance whatif master config feature-level"},
+    {"Servers and settings", "machine server disk rebalance whatif master config feature-level"},
     {"Access", "join token identity security s3"},
     {"Troubleshooting and recovery",
      "file locate chunk session lock fsck loss quarantine log-level support-bundle"},

@@ -13,7 +13,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
     ${CMAKE_SOURCE_DIR}/cli/rsync/path_list.cc ${CMAKE_SOURCE_DIR}/cli/transactions/script.cc ${CMAKE_SOURCE_DIR}/client/transactions/file_version.cc
     ${CMAKE_SOURCE_DIR}/master/seed/seed_page.cc ${CMAKE_SOURCE_DIR}/client/records/record_format.cc ${CMAKE_SOURCE_DIR}/client/records/time_marks.cc
     ${CMAKE_SOURCE_DIR}/chunkserver/store/chunk_entry.cc ${CMAKE_SOURCE_DIR}/chunkserver/store/record.cc
-    ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc
+    ${CMAKE_SOURCE_DIR}/cli/machine/config_edits.cc ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc
     ${CMAKE_SOURCE_DIR}/common/config/config_text.cc ${CMAKE_SOURCE_DIR}/cli/core/json_file.cc ${CMAKE_SOURCE_DIR}/cli/files/location_text.cc ${CMAKE_SOURCE_DIR}/cli/core/find_expression.cc
     ${CMAKE_SOURCE_DIR}/client/interrupt.cc ${CMAKE_SOURCE_DIR}/client/thread_credentials.cc ${CMAKE_SOURCE_DIR}/master/etcd/etcd_options.cc ${CMAKE_SOURCE_DIR}/master/replication/batch_codec.cc
     ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc ${CMAKE_SOURCE_DIR}/fuse/thread_state.cc ${CMAKE_SOURCE_DIR}/fuse/thread_calls.cc)

@@ -24,6 +24,7 @@
 #include "cli/core/moment.h"
 #include "cli/core/policy_text.h"
 #include "cli/files/location.h"
+#include "cli/machine/config_edits.h"
 #include "cli/rsync/mode_rules.h"
 #include "cli/rsync/path_filter.h"
 #include "cli/rsync/path_list.h"
@@ -159,6 +160,14 @@ std::optional<Bytes> Quantity(Bytes input) {
   return FromText(format(*value));
 }
 
+std::optional<Bytes> EditedConfig(Bytes input) {
+  const auto edited = cli::SetConfigValue(ToText(input), "data", R"(["/a", "/b"])", cli::ConfigSyntax::kCairn);
+  if (!edited.ok()) return std::nullopt;
+  return FromText(*edited);
+}
+
+std::optional<Bytes> EditedFstab(Bytes input) { return FromText(cli::SetFstabSource(ToText(input), "/mnt/a b", "m1:9400")); }
+
 auto ParseConfigFile(const std::string& text) { return cli::ParseClientConfig(DecodeText(text), "file").masters; }
 auto ParseJsonFile(const std::string& text) { return cli::ParseJsonLike(text, R"({"a": 1, "b": [{"c": ""}]})"); }
 Status ParseMountOptions(const std::string& text, fuse::MountOptions& options) { return fuse::ParseOptionList(text, options); }
@@ -291,6 +300,8 @@ constexpr Decoder kDecoders[] = {
     Text<&ParseRsyncLists>,
     Text<&ParsePastMoment>,
     Tail,
+    EditedConfig,
+    EditedFstab,
 };
 
 void Try(std::span<const std::byte> input) {

@@ -1,0 +1,248 @@
+#include "cli/machine/commands.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <CLI/CLI.hpp>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+#include <sstream>
+
+#include "cli/admin/security_text.h"
+#include "cli/core/config.h"
+#include "cli/core/flag_units.h"
+#include "cli/machine/checks.h"
+#include "cli/machine/config_edits.h"
+#include "cli/machine/credentials.h"
+#include "cli/machine/registry_commands.h"
+#include "cli/machine/set_up.h"
+#include "cli/machine/sync.h"
+#include "common/escape.h"
+#include "common/identity/machine.h"
+#include "common/json_names.h"
+
+namespace cairn::cli {
+namespace {
+
+struct MachineFlags {
+  MachinePlan plan;
+  std::vector<std::string> token;
+  bool dry_run = false;
+  bool force = false;
+  double timeout_seconds = 300;
+};
+
+struct FirstInvitation {
+  const char* key;
+  const char* whom;
+  bool master;
+  bool chunkserver;
+  uint32_t uses;
+};
+constexpr FirstInvitation kFirstInvitations[] = {
+    {"master", "the next two servers, for failover", true, true, 2},
+    {"chunkserver", "further servers", false, true, 100},
+    {"client", "clients", false, false, 100}};
+
+Status NormalizeMachinePath(std::string& path) {
+  if (path.empty()) return Status::Ok();
+  std::error_code error;
+  const std::filesystem::path absolute = std::filesystem::absolute(path, error);
+  if (error) return ErrnoStatus(error.value(), path);
+  path = (absolute / "").lexically_normal().parent_path();
+  return CheckConfigText(path);
+}
+
+Status NormalizeMachineFlags(MachinePlan& plan) {
+  for (std::string& disk : plan.disks) CAIRN_RETURN_IF_ERROR(NormalizeMachinePath(disk));
+  // A shell's pattern also finds this.
+  if (plan.disks.size() > 1)
+    std::erase_if(plan.disks, [](const std::string& disk) { return disk.ends_with("/lost+found"); });
+  for (std::string* path : {&plan.mount_point, &plan.backup_directory})
+    CAIRN_RETURN_IF_ERROR(NormalizeMachinePath(*path));
+  if (plan.host.size() > 2 && plan.host.starts_with('[') && plan.host.ends_with(']'))
+    plan.host = plan.host.substr(1, plan.host.size() - 2);
+  CAIRN_RETURN_IF_ERROR(CheckConfigText(plan.rack));
+  return CheckConfigText(plan.zone);
+}
+
+// One run of a command, with what it prints at its end.
+class MachineCommand {
+ public:
+  MachineCommand(Context& context, MachineFlags flags, bool sets_up)
+      : context_(context),
+        flags_(std::move(flags)),
+        changes_({.dry_run = flags_.dry_run,
+                  .by_command = sets_up,
+                  .timeout_ms = static_cast<int64_t>(flags_.timeout_seconds * 1000),
+                  .steps = context.json ? nullptr : context.out,
+                  .remarks = context.err}) {}
+
+  Status Init() {
+    flags_.plan.init = true;
+    CAIRN_RETURN_IF_ERROR(OpenForSetUp());
+    CAIRN_RETURN_IF_ERROR(InitMachine(context_, changes_, flags_.plan));
+    DescribeSetUp();
+    CAIRN_ASSIGN_OR_RETURN(const std::string key, ClusterKeyOfMachine(changes_));
+    result_["secret_file"] = key;
+    if (flags_.dry_run) return Status::Ok();
+    text_ += "\nSave a copy of " + EscapeLine(key) + " apart from the backups: they need it.\n";
+    text_ += "These lines work for an hour; `cairn machine invite` makes more.\n";
+    for (const FirstInvitation& invitation : kFirstInvitations) CAIRN_RETURN_IF_ERROR(Invite(invitation));
+    return Status::Ok();
+  }
+
+  Status Join() {
+    CAIRN_ASSIGN_OR_RETURN(proto::JoinToken token, ReadJoinToken(context_, flags_.token));
+    if (!context_.master.empty()) {
+      CAIRN_ASSIGN_OR_RETURN(const auto masters, ParseMasters(context_.master));
+      *token.mutable_masters() = {masters.begin(), masters.end()};
+    }
+    CAIRN_RETURN_IF_ERROR(OpenForSetUp());
+    CAIRN_RETURN_IF_ERROR(JoinMachine(changes_, flags_.plan, token));
+    DescribeSetUp();
+    if (changes_.state().roles().master() && !changes_.state().report().votes())
+      text_ += "Failover begins when a third master has joined.\n";
+    return Status::Ok();
+  }
+
+  Status Leave() {
+    CAIRN_RETURN_IF_ERROR(OpenAsRoot());
+    const std::string& name = changes_.state().name();
+    text_ = name.empty() ? "This machine is not set up by `cairn machine`.\n"
+                         : name + " has left the cluster. Its data stays on its disks.\n";
+    return LeaveCluster(changes_, flags_.force);
+  }
+
+  Status Sync() {
+    CAIRN_RETURN_IF_ERROR(OpenAsRoot());
+    return SyncMachine(changes_);
+  }
+
+  void Report(const Status& status) {
+    if (!status.ok()) {
+      std::istringstream lines(Describe(status));
+      for (std::string line; std::getline(lines, line);) context_.Report({status.code(), line});
+    } else if (context_.json) {
+      result_["changed"] = !changes_.steps().empty();
+      result_["dry_run"] = flags_.dry_run;
+      result_["steps"] = changes_.steps();
+      result_["warnings"] = changes_.warnings();
+      *context_.out << JsonText(result_) << "\n";
+    } else {
+      *context_.out << (flags_.dry_run ? "This was a dry run: nothing was changed.\n" : text_);
+    }
+  }
+
+ private:
+  Status OpenAsRoot() {
+    CAIRN_RETURN_IF_ERROR(CheckRoot());
+    umask(022);  // the user cairn must be able to read what root creates
+    CAIRN_RETURN_IF_ERROR(changes_.Open());
+    NoteMachine();
+    return Status::Ok();
+  }
+
+  Status OpenForSetUp() {
+    CAIRN_RETURN_IF_ERROR(NormalizeMachineFlags(flags_.plan));
+    // The checks name the lack of root together with the other problems.
+    return CheckRoot().ok() ? OpenAsRoot() : Status::Ok();
+  }
+
+  void NoteMachine() {
+    result_["name"] = changes_.state().name();
+    result_["roles"] = identity::MachineRoleNames(changes_.state().roles());
+  }
+
+  void DescribeSetUp() {
+    NoteMachine();
+    text_ = fmt::format("{} is {}set up as {}.\n", changes_.state().name(),
+                        changes_.steps().empty() ? "already " : "",
+                        fmt::join(identity::MachineRoleNames(changes_.state().roles()), ", "));
+  }
+
+  Status Invite(const FirstInvitation& invitation) {
+    proto::SecurityRequest request;
+    request.set_uses(invitation.uses);
+    proto::MachineRoles& roles = *request.mutable_machine()->mutable_roles();
+    roles.set_master(invitation.master);
+    roles.set_chunkserver(invitation.chunkserver);
+    roles.set_client(true);
+    const auto& masters = changes_.state().master_addresses();
+    const auto invited = InviteMachine(context_, {masters.begin(), masters.end()}, request);
+    if (invited.code() == StatusCode::kResourceExhausted) {
+      changes_.Warn(invited.status().message());
+      return Status::Ok();
+    }
+    CAIRN_RETURN_IF_ERROR(invited.status());
+    const std::string command = MachineJoinCommand(invited->token(), roles);
+    result_["join"][invitation.key] = {{"token", invited->token()}, {"command", command}};
+    text_ += fmt::format("\nOn {}:\n  {}\n", invitation.whom, command);
+    return Status::Ok();
+  }
+
+  Context& context_;
+  MachineFlags flags_;
+  MachineChanges changes_;
+  nlohmann::json result_;
+  std::string text_;
+};
+
+void AddMachinePlanOptions(CLI::App& command, MachinePlan& plan) {
+  // An unset variable in a script must not silently drop a role.
+  const auto add = [&command](const char* name, auto& value, const char* type, const char* help) {
+    command.add_option(name, value, help)->type_name(type)->check([](const std::string& text) {
+      return text.empty() ? "it needs a value" : "";
+    });
+  };
+  add("--disk", plan.disks, "DIR",
+      "Store chunks in these directories, one per disk: empty ones, or this cluster's");
+  add("--mount", plan.mount_point, "DIR", "Mount the cluster here, also at boot");
+  add("--name", plan.name, "NAME", "The machine's name (default: its short host name)");
+  add("--address", plan.host, "HOST",
+      "Name or IP address at which the others reach it (default: by its routes)");
+  add("--rack", plan.rack, "RACK", "The chunkserver's rack, for placement");
+  add("--zone", plan.zone, "ZONE", "The chunkserver's zone, for placement");
+  add("--backup-dir", plan.backup_directory, "DIR",
+      "For a master's hourly backups (default: /var/backups/cairn)");
+}
+
+}  // namespace
+
+void RegisterMachineCommands(CLI::App& app, Context& context) {
+  CLI::App* machine = app.add_subcommand("machine", "Set up, list and remove the machines of a cluster");
+  machine->require_subcommand(1);
+  const auto flags = std::make_shared<MachineFlags>();
+  const auto add = [&](const char* name, Status (MachineCommand::*run)(), const char* help) {
+    CLI::App* command = machine->add_subcommand(name, help);
+    const bool sets_up = run == &MachineCommand::Init || run == &MachineCommand::Join;
+    if (sets_up) AddMachinePlanOptions(*command, flags->plan);
+    command->add_option("--timeout", flags->timeout_seconds, "Give up waiting after this long (default: 5m)")
+        ->type_name("TIME")
+        ->transform(DurationIn(1000))
+        ->check([](const std::string& text) {
+          const double seconds = std::strtod(text.c_str(), nullptr);
+          return seconds > 0 && seconds <= 86'400 ? "" : "it must be above 0 and at most a day";
+        });
+    command->add_flag("--dry-run", flags->dry_run, "Check and show the steps, but change nothing");
+    command->add_flag("--json", context.json, "For programs");
+    command->callback([&context, flags, run, sets_up] {
+      MachineCommand running(context, *flags, sets_up);
+      running.Report((running.*run)());
+    });
+    return command;
+  };
+  add("init", &MachineCommand::Init, "Found a cluster on this machine, and print how others join")
+      ->add_flag("--adopt", flags->plan.adopt, "Take in the single master whose metadata is already here");
+  add("join", &MachineCommand::Join, "Set this machine up as master, chunkserver or client")
+      ->add_option("token", flags->token,
+                   "From `cairn machine init` or `invite`; - reads it from standard input")
+      ->required();
+  RegisterMachineRegistryCommands(*machine, context);
+  add("leave", &MachineCommand::Leave, "Take this machine out of its cluster, and keep its data")
+      ->add_flag("--force", flags->force,
+                 "Also with replicas on it, without an answer of the cluster, or as its only master");
+  add("sync", &MachineCommand::Sync, "Follow the cluster's changes now, as a timer does");
+}
+
+}  // namespace cairn::cli

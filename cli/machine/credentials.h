@@ -1,0 +1,21 @@
+// A machine's identities and its copy of the cluster key. Each call can be repeated.
+//
+// Thread-safety: one thread. Calls block.
+#pragma once
+
+#include "cli/machine/changes.h"
+
+namespace cairn::cli {
+
+// Gets those that are missing. Needs a recent ENROL.
+Status FetchMachineIdentities(MachineChanges& changes);
+// Moves those that an enrolment made, or another authority, to where no program looks.
+Status RetireMachineIdentities(MachineChanges& changes);
+// Moves the metadata and keys of a stopped master aside, so that it seeds itself.
+Status RetireMasterData(MachineChanges& changes);
+// Only for a machine whose cluster goes on without it.
+Status RemoveClusterKey(MachineChanges& changes);
+// The file from which the master reads it.
+Result<std::string> ClusterKeyOfMachine(const MachineChanges& changes);
+
+}  // namespace cairn::cli

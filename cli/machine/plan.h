@@ -1,0 +1,27 @@
+// What `cairn machine init` or `join` is to make of this machine: the flags, completed by what it is already.
+//
+// Thread-safety: a value.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "proto/cairn/security.pb.h"
+
+namespace cairn::cli {
+
+struct MachinePlan {
+  bool init = false;
+  bool adopt = false;
+  std::string name;
+  std::string host;
+  std::string rack;
+  std::string zone;
+  // Paths are absolute and normal.
+  std::vector<std::string> disks;
+  std::string mount_point;
+  std::string backup_directory;
+  proto::MachineRoles roles;
+};
+
+}  // namespace cairn::cli

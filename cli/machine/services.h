@@ -1,0 +1,28 @@
+// The settings, directories and units of this machine's master and chunkserver. Each call can be repeated.
+//
+// Thread-safety: one thread. Calls block.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "cli/machine/changes.h"
+#include "cli/machine/plan.h"
+
+namespace cairn::cli {
+
+// Restarts a master that runs with other settings, but starts none.
+Status ConfigureMasterService(MachineChanges& changes, const MachinePlan& plan);
+// `view` tells of the servers to which the disks belong.
+Status SetUpChunkserver(MachineChanges& changes, const MachinePlan& plan, const proto::MachineView& view);
+// One for each disk that can be read; 0 if it has no server yet.
+std::vector<uint32_t> ServersOfDisks(const std::vector<std::string>& disks);
+
+// Takes back the settings and the drop-in of a unit that has been stopped.
+Status UnconfigureService(MachineChanges& changes, const std::string& unit, const std::string& file);
+Status ReloadUnitsIfPending(MachineChanges& changes);
+// With its parents, and through no links but root's.
+Status CreateMachineDirectory(MachineChanges& changes, const std::string& path);
+
+}  // namespace cairn::cli

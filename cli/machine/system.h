@@ -1,0 +1,67 @@
+// The programs, files and directories of this machine, as root must treat them: the user cairn can plant
+// links in its own directories, and a file that cannot be read is not an absent one.
+//
+// Thread-safety: one thread. Calls block.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/identity/store.h"
+#include "common/net/socket.h"
+#include "common/status.h"
+
+namespace cairn::cli {
+
+struct ProgramResult {
+  int exit_code = 0;
+  std::string output;  // both without white space at the ends
+  std::string errors;
+};
+// Beside this program, in PATH or in /sbin.
+Result<std::string> FindProgram(const std::string& name);
+Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int64_t timeout_ms,
+                                 const std::string& input = "");
+// Its output, or an error if it fails.
+Result<std::string> Systemctl(std::vector<std::string> arguments);
+Result<std::string> UnitProperty(const std::string& unit, const std::string& property);
+Result<bool> UnitIsEnabled(const std::string& unit);
+
+Result<identity::FileOwner> ServiceUser();
+
+// An open directory, which was reached through no symbolic links but root's.
+class HeldDirectory {
+ public:
+  static Result<HeldDirectory> Open(const std::string& absolute_path);
+
+  int fd() const { return fd_.fd(); }
+  const std::string& path() const { return path_; }  // without links
+  // Sorted, and without lost+found.
+  Result<std::vector<std::string>> Names() const;
+  // Of a regular file that is no link.
+  Result<std::optional<std::string>> Read(const std::string& name) const;
+
+  // Of everything in it but links, lost+found and other file systems.
+  Result<bool> BelongsTo(identity::FileOwner owner) const;
+  Status GiveTo(identity::FileOwner owner) const;
+
+ private:
+  HeldDirectory(net::Socket fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
+
+  net::Socket fd_;
+  std::string path_;
+};
+
+// None if the directory does not exist.
+Result<std::vector<std::string>> NamesInDirectory(const std::string& path);
+Result<bool> PathExists(const std::string& path);
+bool PathIsWithin(const std::string& path, const std::string& directory);
+
+// These two are for root's own directories, and follow links.
+Result<std::optional<std::string>> ReadExactFile(const std::string& path);
+// Keeps owner, mode, ACL and label. A new file is public.
+Status RewriteFile(const std::string& path, const std::string& content);
+
+}  // namespace cairn::cli
