@@ -29,8 +29,10 @@
 #include "common/net/address.h"
 #include "common/net/lanes.h"
 #include "common/private_files.h"
+#include "common/readiness.h"
 #include "common/terminal.h"
 #include "common/version/flag.h"
+#include "common/wrong_owner.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -43,7 +45,7 @@ constexpr size_t kSyncsPerDisk = 4;
 constexpr char kFooter[] = R"(Exit codes:
   0  stopped by SIGTERM or SIGINT
   1  failure; the message says why
-  2  wrong flags or configuration
+  2  wrong flags or configuration; the data directories belong to another user
   3  the listening address cannot be used because its name is not known
   4  data of another cluster, server or format; the master belongs to another cluster
   5  address or data directory in use
@@ -71,6 +73,7 @@ struct Flags {
   std::vector<std::string> adopt;
   std::string listen = "127.0.0.1:9410";
   std::string advertise;
+  std::string host_name;
   std::string zone;
   std::string rack;
   std::string storage_class;
@@ -130,6 +133,8 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   app.add_option("--advertise", f.advertise, "host:port that clients are told (default: what --listen says)")
       ->check(address)
       ->multi_option_policy(last);
+  app.add_option("--host-name", f.host_name, "name of this machine in the status (default: the system's)")
+      ->check([](const std::string& name) { return name.size() <= 255 ? "" : "needs at most 255 bytes"; });
   app.add_option("--zone", f.zone, "zone of this server, for placement");
   app.add_option("--rack", f.rack, "rack of this server, for placement");
   app.add_option("--storage-class", f.storage_class, "tags of these disks, with commas, that policies can ask for");
@@ -264,6 +269,8 @@ void OpenDisk(const Flags& flags, LoadProgress* progress, Disk* disk) {
   Result<std::unique_ptr<ChunkStore>> store = mounted.ok() ? ChunkStore::Open(options) : mounted;
   disk->file_system_id = FileSystemId(disk->path);
   disk->open_error = store.status();
+  if (const std::string why = IsPermissionError(store.status()) ? ExplainWrongOwner(disk->path) : ""; !why.empty())
+    disk->open_error = {StatusCode::kNotPermitted, store.status().message() + ". " + why};
   if (!store.ok()) return;
   flags.mounts.Remember(disk->path);
   disk->in_use = std::make_shared<bool>();
@@ -300,6 +307,25 @@ std::optional<std::vector<Disk>> ConfiguredDisksNow(int argc, char** argv, const
 
 bool Adopts(const Flags& flags, const DiskIdentity& disk) { return std::ranges::count(flags.adopt, ToString(disk.server)) != 0; }
 
+// Disks of another user fail alone, unless no other disk knows the server: it would then register as a new one.
+Status FailForbiddenDisks(std::vector<Disk>& disks) {
+  std::string reasons;
+  bool known = false;
+  bool may_heal = false;  // by a restart, for example once a disk is mounted
+  for (Disk& disk : disks) {
+    if (disk.open_error.code() == StatusCode::kNotPermitted) {
+      reasons += (reasons.empty() ? "" : "; ") + disk.open_error.message();
+      disk.open_error = {StatusCode::kIoError, disk.open_error.message()};
+    } else if (!disk.store) {
+      may_heal = true;
+    } else if (disk.store->identity().cluster && !disk.former_server) {
+      known = true;
+    }
+  }
+  if (known || reasons.empty()) return Status::Ok();
+  return {may_heal ? StatusCode::kIoError : StatusCode::kInvalidArgument, reasons};
+}
+
 // A disk that cannot be read takes only its own chunks away; one that belongs to somebody else ends the
 // start.
 Result<std::vector<Disk>> OpenDisks(const Flags& flags, LoadProgress* progress) {
@@ -307,6 +333,9 @@ Result<std::vector<Disk>> OpenDisks(const Flags& flags, LoadProgress* progress) 
   OnEachDisk(disks.size(), [&](uint32_t i) { OpenDisk(flags, progress, &disks[i]); });
   for (Disk& disk : disks) {
     if (disk.store && Adopts(flags, disk.store->identity())) disk.former_server = disk.store->identity().server;
+  }
+  CAIRN_RETURN_IF_ERROR(FailForbiddenDisks(disks));
+  for (const Disk& disk : disks) {
     if (disk.store) continue;
     const StatusCode code = disk.open_error.code();
     if ((code != StatusCode::kIoError && code != StatusCode::kCorrupt) || disks.size() == 1) return disk.open_error;
@@ -361,6 +390,7 @@ Status FillOptions(const CLI::App& app, const Flags& flags, ServerOptions* optio
   options->reclaim.defragment_bytes_per_second = flags.defragment_bytes_per_second;
   options->sync_interval_ms = flags.sync_interval_ms;
   options->monitor.hung_after_ms = flags.hung_disk_s * 1000;
+  options->control.host_name = flags.host_name;
   options->control.zone = flags.zone;
   options->control.rack = flags.rack;
   options->control.host_id = HostIdentity();
@@ -408,6 +438,7 @@ int Main(int argc, char** argv) {
   mallopt(M_TRIM_THRESHOLD, 128 << 20);
   mallopt(M_ARENA_MAX, static_cast<int>(std::max(4U, BulkThreads())));
 
+  auto readiness = Readiness::WhileLoading(flags.daemon);
   flags.mounts.Await(flags.data);
   flags.daemon.reloads = true;
   std::error_code unknown;
@@ -464,12 +495,15 @@ int Main(int argc, char** argv) {
   auto endpoint = metrics::Endpoint::Start(flags.metrics, registry);
   if (!endpoint.ok()) return Fail(flags, endpoint.status(), ExitCodeOf(endpoint.status()));
   if (const Status ready = (*daemon)->Ready(); !ready.ok()) return Fail(flags, ready, kExitFailure);
+  readiness.reset();
+  readiness = std::make_unique<Readiness>(std::chrono::seconds(5), flags.metrics.obstacle);
   (*daemon)->WaitForShutdown([&] {
     auto wanted = ConfiguredDisksNow(argc, argv, started_in);
     if (!wanted) return (*server)->ChangeDisks({.problems = {"the configuration is not valid; --check-config says why"}});
     ReloadDisks(**server, *std::move(wanted), std::bind_front(&OpenDisk, std::cref(flags), &progress));
     CAIRN_LOG(Info, "the disks of the configuration were read again");
   });
+  readiness.reset();
   endpoint->reset();  // who asks for the metrics looks at the server
   (*server)->Stop();
   CAIRN_LOG(Info, "stopped");

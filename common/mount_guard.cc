@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <climits>
 #include <cstdio>
@@ -40,8 +41,11 @@ bool BeginsFileSystem(const Path& path) {
   struct stat parent{};
   if (!path.has_relative_path()) return true;
   // The dot triggers an automount.
-  return stat((path / ".").c_str(), &own) == 0 && stat(path.parent_path().c_str(), &parent) == 0 &&
-         own.st_dev != parent.st_dev;
+  if (stat((path / ".").c_str(), &own) != 0) {
+    // Another user's disk must not pass for a missing one. Opening it fails, and says why.
+    if (errno != EACCES || stat(path.c_str(), &own) != 0) return errno == EACCES;
+  }
+  return stat(path.parent_path().c_str(), &parent) == 0 && own.st_dev != parent.st_dev;
 }
 
 // A mount point at or above the directory that fstab names and that is not mounted; empty: there is none.

@@ -21,12 +21,16 @@
 #include "common/mount_guard.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
+#include "common/readiness.h"
 #include "common/security/certificates.h"
 #include "common/terminal.h"
 #include "common/version/flag.h"
+#include "common/wrong_owner.h"
 #include "master/access/cluster_key.h"
 #include "master/etcd/etcd_client.h"
+#include "master/replication/admission.h"
 #include "master/restore.h"
+#include "master/seed/cluster_marks.h"
 #include "master/seed/migration.h"
 #include "master/seed/new_authority.h"
 #include "master/seed/seed_receiver.h"
@@ -305,7 +309,18 @@ int ExitCodeOf(const Status& status) {
   }
 }
 
-int Fail(const Flags& flags, const Status& status) {
+// A wrong owner does not heal, so it gets the exit code after which the unit is not restarted.
+Status BlameOwner(const Flags& flags, const Status& status) {
+  std::string why = cairn::IsPermissionError(status) ? cairn::ExplainWrongOwner(flags.data) : "";
+  const auto& security = flags.server.core.security;
+  for (const std::string& key : {security.key_file, security.shared_key_file}) {
+    if (why.empty() && access(key.c_str(), F_OK) == 0 && status.message().find(key) != std::string::npos) why = cairn::ExplainWrongOwner(key);
+  }
+  return why.empty() ? status : Status(StatusCode::kInvalidArgument, status.message() + ". " + why);
+}
+
+int Fail(const Flags& flags, const Status& failure) {
+  const Status status = BlameOwner(flags, failure);
   if (!flags.daemon.log.file.empty()) cairn::PrintMessage(std::cerr, "cairn-master", status.ToString());
   CAIRN_LOG(Error, "{}", status.ToString());
   cairn::FlushLog();
@@ -339,13 +354,49 @@ Status Validate(Flags& flags) {
   return cairn::master::console::CheckOptions(flags.server.console);
 }
 
-int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemon) {
+// A single master founds a cluster by serving an empty store. If it belongs to one already, it waits with the store
+// closed, so that a restore can bring it. Null: it was stopped meanwhile.
+cairn::Result<std::unique_ptr<cairn::master::MetaStore>> OpenOwnStore(const Flags& flags, const cairn::master::RocksdbStoreOptions& options,
+                                                                      const cairn::Daemon& daemon, std::unique_ptr<cairn::Readiness>& readiness) {
+  const cairn::master::ClusterMarks marks(options.directory, flags.server.core.security);
+  const auto obstacle = [&](cairn::Uuid cluster = {}) {
+    if (flags.server.group.enabled()) return std::string();
+    return cairn::master::FoundingObstacle(cluster, marks.Read(), "restart it with the etcd settings of the other masters, or restore a backup");
+  };
+  const auto store_inode = [&] {
+    struct stat found {};
+    return stat(options.directory.c_str(), &found) == 0 ? found.st_ino : 0;
+  };
+  while (!daemon.ShutdownRequested()) {
+    const std::string why = obstacle();
+    const auto inode = store_inode();
+    if (why.empty() || inode != 0) {
+      CAIRN_ASSIGN_OR_RETURN(auto store, cairn::master::OpenRocksdbStore(options));
+      CAIRN_ASSIGN_OR_RETURN(const auto facts, cairn::master::ReadStoreFacts(*store));
+      if (!facts.blank) marks.Remember(facts.cluster);
+      if (!facts.blank || why.empty() || obstacle(facts.cluster).empty()) return store;
+    }
+    if (flags.daemon.background) return Status(StatusCode::kWrongCluster, why);
+    CAIRN_LOG(Warning, "{}", why);
+    cairn::FlushLog();
+    readiness.reset();
+    readiness = std::make_unique<cairn::Readiness>(std::chrono::seconds(0), [why] { return why; });
+    // The last pause lets a restore close the store.
+    for (bool same = true; same && !daemon.ShutdownRequested(); std::this_thread::sleep_for(std::chrono::milliseconds(500)))
+      same = obstacle() == why && store_inode() == inode;
+  }
+  return std::unique_ptr<cairn::master::MetaStore>();
+}
+
+int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemon, std::unique_ptr<cairn::Readiness> readiness) {
   cairn::master::RocksdbStoreOptions store_options;
   store_options.directory = store_directory;
   store_options.cache_bytes = flags.cache_bytes;
   store_options.write_buffer_bytes = cairn::WithinMemory(store_options.write_buffer_bytes, 8);
-  auto store = cairn::master::OpenRocksdbStore(store_options);
+  auto store = OpenOwnStore(flags, store_options, daemon, readiness);
   if (!store.ok()) return Fail(flags, store.status());
+  if (*store == nullptr) return cairn::kExitOk;
+  const cairn::Uuid cluster = (*store)->cluster();
   auto& group = flags.server.group;
   group.store = store_options;
   const Status usable = group.enabled() ? cairn::master::PrepareMigration(store->get(), cairn::BootIdentity())
@@ -377,11 +428,15 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   if (group.enabled()) {
     CAIRN_LOG(Info, "listening at {} as one of several masters", address);
   } else {
+    cairn::master::ClusterMarks(store_directory, flags.server.core.security).Remember(cluster);
     CAIRN_LOG(Info, "serving cluster {} at {}", (*server)->cluster_id(), address);
   }
   const Status ready = daemon.Ready();
   if (!ready.ok()) return Fail(flags, ready);
+  readiness.reset();
+  readiness = std::make_unique<cairn::Readiness>(std::chrono::seconds(10), [&server] { return (*server)->Obstacle(); });
   daemon.WaitForShutdown();
+  readiness.reset();
   CAIRN_LOG(Info, "shutting down");
   auto stopped = std::async(std::launch::async, [&server] {
     (*server)->CollectTimes();
@@ -424,6 +479,7 @@ int Run(Flags& flags) {
   if (flags.accept_copied_tails) return RunAcceptCopiedTails(flags);
   PlaceClusterKey(flags);
   cairn::CreateFilesPrivately();
+  auto readiness = cairn::Readiness::WhileLoading(flags.daemon);
   flags.mounts.Await({flags.data});
   auto daemon = cairn::Daemon::Start(flags.daemon);
   if (!daemon.ok()) {
@@ -467,7 +523,7 @@ int Run(Flags& flags) {
     cairn::FlushLog();
     return cairn::kExitOk;
   }
-  return Serve(flags, store_directory, **daemon);
+  return Serve(flags, store_directory, **daemon, std::move(readiness));
 }
 
 }  // namespace

@@ -12,6 +12,7 @@
 #include "common/daemon_flags.h"
 #include "common/metrics/endpoint.h"
 #include "common/net/address.h"
+#include "common/readiness.h"
 #include "common/terminal.h"
 #include "common/version/flag.h"
 #include "common/version/version.h"
@@ -114,6 +115,7 @@ Status Validate(Flags& flags) {
 
 Result<std::unique_ptr<Cluster>> AwaitCluster(client::ClientOptions options, const std::string& endpoint,
                                               const Daemon& daemon) {
+  const Readiness waiting(std::chrono::seconds(5), [] { return "no master"; });
   if (options.masters.empty()) {
     CAIRN_ASSIGN_OR_RETURN(options.masters,
                            config::ConfiguredMasters(options.identity, identity::Purpose::kGateway, nullptr));
@@ -185,6 +187,7 @@ Status Serve(Flags& flags) {
     gateway.Serve(exchange, head);
   });
   CAIRN_LOG(Info, "serving S3 at {}", endpoint);
+  const Readiness readiness(std::chrono::seconds(0), flags.metrics.obstacle);
   daemon->WaitForShutdown();
   server->Stop();
   return Status::Ok();

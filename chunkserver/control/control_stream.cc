@@ -309,7 +309,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
     request->set_zone(EscapeInvalidUtf8(options_.zone));
     request->set_rack(EscapeInvalidUtf8(options_.rack));
     request->set_host_id(EscapeInvalidUtf8(options_.host_id));
-    request->set_host_name(HostName());
+    request->set_host_name(options_.host_name.empty() ? HostName() : EscapeInvalidUtf8(options_.host_name));
     request->set_boot_id(own.boot.ToString());
     request->set_incarnation(own.incarnation);
     request->set_version(options_.version);

@@ -32,6 +32,7 @@ struct ControlStreamOptions {
   std::string zone;
   std::string rack;
   std::string host_id;
+  std::string host_name;  // empty: the system's
   std::string version;
   int64_t backoff_min_ms = 100;
   int64_t backoff_max_ms = 1000;

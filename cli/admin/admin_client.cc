@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <functional>
+#include <future>
 #include <map>
 #include <thread>
 #include <utility>
@@ -55,7 +56,8 @@ Status FromGrpc(const grpc::Status& status, const std::string& master) {
       if (Status said = quoted(StatusCode::kUnavailable); said.cause() == Cause::kNoLeader) return said;
       return {StatusCode::kUnavailable,
               who + " cannot be reached (" + LastReason(status.error_message()) +
-                  "): start it (systemctl start cairn-master there, or `cairn up` for a local cluster), or name another one with --master"};
+                  "): start it (systemctl start cairn-master there, or `cairn up` for a local cluster), or name another one with --master; "
+                  "if it has been started, `systemctl status cairn-master` says what it waits for"};
     case grpc::StatusCode::DEADLINE_EXCEEDED:
       return {StatusCode::kTimeout, who + " did not answer in time"};
     case grpc::StatusCode::UNIMPLEMENTED:
@@ -98,6 +100,25 @@ Result<AdminChannel> NewAdminChannel(const std::string& master, identity::Keyrin
   auto channel = net::DialGrpcOverTls(where.ToString(), *tls, arguments, timeout_ms, give_up);
   if (!channel.ok()) return ConnectionFailure(keyring.Explain(channel.status()), master);
   return channel;
+}
+
+// A master that serves apart is unknown to the leader. Only a caller with both addresses can see it.
+void AddStrayMasters(const std::vector<std::string>& addresses, proto::StatusResponse& status) {
+  constexpr int64_t kStrayTimeoutMs = 500;
+  if (addresses.size() < 2 || status.cluster_id().empty()) return;
+  std::map<std::string, std::future<Result<proto::MasterProbe>>> probes;
+  for (const std::string& address : addresses) {
+    const auto is_member = [&](const proto::MasterStatus& master) { return master.address() == address && master.role() != "down"; };
+    if (std::ranges::any_of(status.master_group().masters(), is_member)) continue;
+    probes[address] = std::async([address] { return discovery::ProbeMaster(address, kStrayTimeoutMs, Interrupted); });
+  }
+  for (auto& [address, pending] : probes) {
+    const auto probe = pending.get();
+    if (!probe.ok() || probe->cluster_id().empty() || probe->cluster_id() == status.cluster_id()) continue;
+    status.add_reasons(EscapeLine("the master at " + address + " serves another cluster, " + probe->cluster_id() +
+                                  ": correct the list of masters, or see \"From one master to several\" in docs/operations/upgrades.md"));
+    if (status.health() == "healthy") status.set_health("degraded");
+  }
 }
 
 // One method with its request and its response.
@@ -242,6 +263,7 @@ Result<proto::StatusResponse> AdminClient::ClusterStatus(int64_t timeout_ms) {
 
 Result<proto::StatusResponse> AdminClient::ClusterHealth() {
   auto status = impl_->Call(&proto::AdminService::Stub::Status, {}, kReportTimeoutMs, {.wait_ms = kReportLeaderWaitMs});
+  if (status.ok()) AddStrayMasters(impl_->addresses, *status);
   if (status.code() != StatusCode::kUnavailable || !impl_->router.several()) return status;
   const auto group = impl_->List({.kind = AdminTarget::kAnyMaster});
   if (!group.ok()) return status;

@@ -21,9 +21,6 @@
 namespace cairn::identity {
 namespace {
 
-// The packaged master looks for the cluster key above its data directory.
-constexpr char kPackagedState[] = "/var/lib/cairn";
-
 // The packaged daemons run as this user.
 std::optional<FileOwner> ServiceOwner(security::Role role) {
   if (geteuid() != 0 || (role != security::Role::kChunkserver && role != security::Role::kMaster &&
@@ -64,6 +61,15 @@ std::string AsciiHostName() {
   std::string name = gethostname(buffer.data(), buffer.size() - 1) == 0 ? buffer.data() : "";
   std::erase_if(name, [](char c) { return c <= ' ' || c > '~'; });
   return name;
+}
+
+// Root copies this key within a directory of the user cairn, so a link must not make it read another file.
+Result<std::string> ReadKeyWithoutLink(const std::string& path) {
+  const net::Socket file(open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  std::array<char, 16384> buffer{};
+  const ssize_t length = file ? read(file.fd(), buffer.data(), buffer.size()) : -1;
+  if (length < 0) return ErrnoStatus(errno, "read " + path);
+  return DecodeText(std::string(buffer.data(), static_cast<size_t>(length)));
 }
 
 class Joiner {
@@ -108,8 +114,11 @@ class Joiner {
     const bool ours =
         found.st_uid == geteuid() || found.st_uid == 0 || (owner_ && found.st_uid == owner_->uid);
     if (!ours || (found.st_mode & S_IWOTH) != 0) {
-      return {StatusCode::kAccessDenied,
-              "another user can write to " + path + "; join as its owner, or name a private directory"};
+      return {
+          StatusCode::kAccessDenied,
+          "another user can write to " + path + "; join as its owner, or name a private directory" +
+              (owner_ && !ours ? "; if it is from a former system, give it to the user cairn with chown -R"
+                               : "")};
     }
     if (flock(lock_.fd(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
       return {StatusCode::kBusy, "another process is using " + path + "; try again when it has ended"};
@@ -153,13 +162,13 @@ class Joiner {
   }
 
   Status PrepareKey() {
-    Result<std::string> key = ReadTextFile(PendingKey());
+    Result<std::string> key = ReadKeyWithoutLink(PendingKey());
     const auto present = LoadIdentity(identity_.directory);
     if (!key.ok()) {
       CAIRN_RETURN_IF_ERROR(CheckReplaceable(present));
       // Another token gets another key, since the old one may have been stolen.
       const bool repeated = present.ok() && present->token_id == identity_.token_id;
-      key = repeated ? ReadTextFile(identity_.directory + "/key.pem") : security::NewPrivateKey();
+      key = repeated ? ReadKeyWithoutLink(identity_.directory + "/key.pem") : security::NewPrivateKey();
       if (!key.ok() || !security::PublicKeyOf(*key).ok()) key = security::NewPrivateKey();
     }
     CAIRN_ASSIGN_OR_RETURN(identity_.own.key, std::move(key));
@@ -203,6 +212,9 @@ class Joiner {
                                               " holds another key, which its cluster and backups need; move "
                                               "it away and repeat the command"};
     }
+    // First, because a master that finds only the key would found a new cluster with it.
+    CAIRN_RETURN_IF_ERROR(WritePrivateFile(ClusterKeyFile() + kClusterMarkSuffix,
+                                           identity_.facts.principal.cluster.ToString() + "\n", owner_));
     return WritePrivateFile(ClusterKeyFile(), reply.cluster_key(), owner_);
   }
 

@@ -13,13 +13,18 @@
 
 namespace cairn::identity {
 
+// The packaged master looks for the cluster key above its data directory.
+inline constexpr char kPackagedState[] = "/var/lib/cairn";
+// Appended to the path of a cluster key: the file that names its cluster.
+inline constexpr char kClusterMarkSuffix[] = ".id";
+
 struct JoinOptions {
   std::string directory;             // absolute; empty: the usual place for the caller and the role
   std::vector<std::string> masters;  // empty: those in the token
   std::function<bool()> give_up;
 };
 
-// For the role master, the directory gets only the file cluster-key, and the result has no certificate.
+// For the role master, the directory gets only cluster-key and its mark, and there is no certificate.
 Result<Identity> Join(const proto::JoinToken& token, const JoinOptions& options);
 
 }  // namespace cairn::identity

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
 #include <utility>
 
 #include "common/backoff.h"
@@ -17,6 +18,7 @@
 #include "common/mutex.h"
 #include "common/net/message_socket.h"
 #include "common/threads.h"
+#include "common/wrong_owner.h"
 
 namespace cairn::identity {
 namespace {
@@ -41,6 +43,19 @@ bool OpenToAll(const std::string& path, mode_t right) {
   return stat(path.c_str(), &found) == 0 && (found.st_mode & right) != 0;
 }
 
+// A daemon's identity from a former system is there, but cannot be read.
+std::string UnreadableIdentity(const std::string& role) {
+  if (role != "chunkserver" && role != "gateway") return {};
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(kMachineIdentities, error), end; !error && it != end;
+       it.increment(error)) {
+    if (!it->path().string().ends_with("-" + role)) continue;
+    if (const std::string why = ExplainWrongOwner(it->path()); !why.empty())
+      return ". If it has joined before: " + why;
+  }
+  return {};
+}
+
 Status NoIdentity(Purpose purpose) {
   const std::string role = purpose == Purpose::kChunkserver      ? "chunkserver"
                            : purpose == Purpose::kAdministration ? "admin"
@@ -50,7 +65,7 @@ Status NoIdentity(Purpose purpose) {
   return {
       StatusCode::kAccessDenied,
       "the cluster enforces security, and there is no identity for it here: run `cairn token create --role " +
-          role + "` on a master's machine, then `cairn join TOKEN` on this one"};
+          role + "` on a master's machine, then `cairn join TOKEN` on this one" + UnreadableIdentity(role)};
 }
 
 class ProcessKeyring final : public Keyring {
@@ -94,7 +109,14 @@ class ProcessKeyring final : public Keyring {
         return probe;
     }
     std::optional<proto::MasterProbe> plain;
-    CAIRN_ASSIGN_OR_RETURN(const Held identity, Prepare({address, timeout_ms, give_up}, &plain));
+    Result<Held> prepared = Prepare({address, timeout_ms, give_up}, &plain);
+    // A master without metadata issues no certificate, but it runs and is worth waiting for.
+    if (prepared.code() == StatusCode::kUnavailable && plain && !plain->leads() &&
+        prepared.status().cause() != Cause::kOwnMasterDown) {
+      plain->set_reason(prepared.status().message());
+      return *plain;
+    }
+    CAIRN_ASSIGN_OR_RETURN(const Held identity, std::move(prepared));
     if (!identity && plain) return *plain;
     auto probe =
         discovery::ProbeMasterWith(identity ? identity->context : nullptr, address, timeout_ms, give_up);
@@ -259,7 +281,8 @@ class ProcessKeyring final : public Keyring {
           (local.code() == StatusCode::kUnavailable || local.code() == StatusCode::kTimeout)) {
         return Status(StatusCode::kUnavailable,
                       "this machine has no identity while its own master " + address +
-                          " is down; start that, or run `cairn join TOKEN` here",
+                          " is down; start that, or run `cairn join TOKEN` here (" +
+                          local.status().message() + ")",
                       {Cause::kOwnMasterDown});
       }
       if (local.code() != StatusCode::kNotFound) return local;

@@ -48,10 +48,6 @@ void TellFailedDisk(EventLog& events, ServerId server, const proto::DiskInfo& di
 }
 
 // Holds the id of the joined identity with which the server last registered.
-std::string ServerOwnerKey(ServerId server) {
-  return "security/server/" + keys::Key(uint64_t{server.value()});
-}
-
 // Other peers can read the cluster key, or are admitted because the cluster is open to all.
 bool HasJoinedIdentity(const security::Principal& peer) { return !peer.anonymous() && !peer.local(); }
 
@@ -59,10 +55,8 @@ Status CheckServerOwner(const MetaReader& meta, const ServerInfo& server, const 
   if (!HasJoinedIdentity(peer)) return Status::Ok();
   if (server.channel != nullptr && server.channel->principal().local())
     return {StatusCode::kAlreadyExists, ToString(server.id) + " is connected from a master's machine"};
-  const std::string stored = meta.Get(Family::kMeta, ServerOwnerKey(server.id)).value_or("");
-  if (stored.size() != sizeof(uint64_t)) return Status::Ok();
-  const auto owner = LoadIdentity(meta, keys::NumberAt(stored, 0));
-  if (!owner || IsRevoked(*owner) || owner->id() == peer.id) return Status::Ok();
+  const auto owner = LoadServerOwner(meta, server.id);
+  if (!owner || owner->id() == peer.id) return Status::Ok();
   return {StatusCode::kNotPermitted, ToString(server.id) + " belongs to the identity " + owner->name() +
                                          "; if its disks have moved here, run `cairn identity revoke " +
                                          owner->name() + "`"};
@@ -149,7 +143,7 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   }
   deps_.pipeline.Write([&](MetaTxn* txn) { RecordAbilities(txn, id, abilities); });
   if (const security::Principal& peer = channel->principal(); HasJoinedIdentity(peer))
-    deps_.pipeline.Put(Family::kMeta, ServerOwnerKey(id), keys::Key(peer.id));
+    deps_.pipeline.Put(Family::kMeta, OwnerKeyOf(id), keys::Key(peer.id));
   const bool was_up = !is_new && known->up;
   if (was_up) Down(*deps_.servers.Find(id), "it registered again");
   deps_.commander.OnServerUp(id);

@@ -78,6 +78,21 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
                   kOtherLogAdvice)};
 }
 
+std::string FoundingObstacle(Uuid cluster, const std::vector<ClusterMark>& marks, std::string_view advice) {
+  std::string own = "a cluster";
+  std::string files;
+  for (const ClusterMark& mark : marks) {
+    if (mark.cluster && mark.cluster == cluster) continue;
+    if (mark.cluster) own = "cluster " + mark.cluster.ToString();
+    files += (files.empty() ? "" : " and ") + mark.file;
+  }
+  if (files.empty()) return {};
+  return fmt::format(
+      "this master belongs to {}, lacks its metadata, and founds no other: {}. If that cluster is gone for "
+      "good, remove {}",
+      own, advice, files);
+}
+
 bool IsAheadOfLog(const proto::LogPosition& store, const proto::LogHead& head) {
   if (store.log_id() != head.end().log_id()) return false;
   const bool in_tails = !head.witnesses().empty() && store.ahead_epoch() == head.epoch();

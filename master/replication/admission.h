@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "master/replication/log_client.h"
 #include "master/store/meta_store.h"
@@ -39,6 +40,9 @@ struct LogAdmission {
 };
 
 LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state);
+
+// Why a master with these marks must not found `cluster`, with `advice`; empty if it may.
+std::string FoundingObstacle(Uuid cluster, const std::vector<ClusterMark>& marks, std::string_view advice);
 
 // A member that has applied more than the log holds, which shows that etcd was restored; or nullptr.
 const proto::LogMember* MemberAheadOfLog(const LogState& state);

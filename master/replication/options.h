@@ -8,8 +8,10 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "common/clock.h"
+#include "common/ids.h"
 
 namespace cairn::master {
 
@@ -36,6 +38,7 @@ enum class LogRule : uint8_t {
   kAbsentAreLeftBehind,   // a dead master does not stop trimming
   kHistoryIsCompacted,    // etcd's old revisions are discarded
   kNamesAreUnique,        // a second live master with the same name is refused
+  kOnlyOwnIsFounded,      // a master that belongs to one cluster founds no log of another
   // Synced tails (docs/design/synced-tails.md).
   kAllWitnessesConfirm,     // a majority does not commit a piece
   kNoCommitPastAGap,        // a batch goes to etcd together with the pieces before it
@@ -62,6 +65,12 @@ struct LogRules {
   constexpr bool Hold(LogRule rule) const { return broken != rule; }
 };
 
+// Says, outside the store, that a master belongs to a cluster.
+struct ClusterMark {
+  Uuid cluster;  // nil if the file cannot be read
+  std::string file;
+};
+
 class TailLinks;
 class Witness;
 
@@ -80,6 +89,7 @@ struct ReplicationOptions {
   uint64_t new_log_id = 0;  // random; required
   std::string new_peer_secret;
   std::string new_admin_token;
+  std::function<std::vector<ClusterMark>()> marks;  // optional
 
   // Optional. While it gives a reason, this master follows the log but does not campaign.
   std::function<std::string()> unfit_to_lead;

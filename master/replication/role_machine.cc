@@ -30,6 +30,22 @@ proto::LogMember::State MemberStateOf(MasterRole role) {
   return proto::LogMember::JOINING;
 }
 
+LogAdmission AdmitWithMarks(const StoreFacts& store, const LogState& state,
+                            const ReplicationOptions& options) {
+  using enum LogAdmission::Action;
+  LogAdmission admission = AdmitToLog(store, state);
+  if (admission.action != kFound || !options.marks || !options.rules.Hold(LogRule::kOnlyOwnIsFounded))
+    return admission;
+  std::string why = FoundingObstacle(
+      store.cluster, options.marks(),
+      store.blank
+          ? "etcd holds no log yet, so restart the master that has the metadata with the same etcd settings, "
+            "or restore a backup"
+          : "its store is another cluster's, so stop it and move the contents of its data directory away");
+  if (why.empty()) return admission;
+  return {store.blank ? kWait : kStayOut, std::move(why)};
+}
+
 }  // namespace
 
 RoleMachine::RoleMachine(const Deps& deps)
@@ -147,7 +163,7 @@ Status RoleMachine::StepAsStandby() {
     return Status::Ok();
   }
   using enum LogAdmission::Action;
-  const LogAdmission admission = AdmitToLog(store, *state);
+  const LogAdmission admission = AdmitWithMarks(store, *state, deps_.client.options());
   may_report_ = admission.action != kStayOut;
   NoteState(may_report_ ? *state : LogState());
   switch (admission.action) {

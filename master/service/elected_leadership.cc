@@ -23,6 +23,7 @@
 #include "common/worker_pool.h"
 #include "master/etcd/etcd_client.h"
 #include "master/leader/components.h"
+#include "master/seed/cluster_marks.h"
 #include "master/service/group_view.h"
 #include "master/service/host_watch.h"
 #include "master/service/isolation.h"
@@ -99,6 +100,7 @@ class ElectedLeadership final : public Leadership {
   void DetachStore();
   void DelayNextPoll();
   void LogRole(const ReplicationView& view);
+  void RememberCluster(MasterRole role);
   void AdoptToken(const std::string& token);
   Status Seed(const ReplicationView& view);
   Status Lead(const ReplicationView& view);
@@ -122,6 +124,7 @@ class ElectedLeadership final : public Leadership {
   const GroupOptions& settings_;
   ReplicationOptions options_;  // constant once the threads run
   std::unique_ptr<KvService> etcd_;
+  const ClusterMarks marks_{settings_.store.directory, context_.options.core.security};
   TailFile tail_file_{settings_.store.directory};
   Witness witness_{&tail_file_};
   TailService tail_service_{&witness_};
@@ -141,6 +144,7 @@ class ElectedLeadership final : public Leadership {
   std::unique_ptr<SeedDownload> download_;
   size_t seed_failures_ = 0;
   int64_t next_seed_ns_ = 0;
+  Uuid remembered_;
   std::string last_leader_;
   std::string logged_reason_;
   int64_t next_etcd_warning_ns_ = 0;
@@ -171,6 +175,7 @@ Status ElectedLeadership::Open() {
   options_.new_log_id = Uuid::Random().low | 1;
   options_.new_admin_token = context_.options.admin_token;
   context_.authority->Follow(*store_);
+  options_.marks = [this] { return marks_.Read(); };
   options_.unfit_to_lead = [this] { return context_.authority->key_status().message(); };
   options_.sleep = [](int64_t nanos) { std::this_thread::sleep_for(std::chrono::nanoseconds(nanos)); };
   options_.run_aside = [this](std::function<void()> work) {
@@ -261,6 +266,7 @@ Status ElectedLeadership::RunRoles() {
     next_ns = step.next_ns;
     const ReplicationView view = replicator_->View();
     LogRole(view);
+    RememberCluster(step.role);
     AdoptToken(view.identity.admin_token());
     context_.authority->Learn(step.role == MasterRole::kLeader ? std::nullopt : NewestSecurityRecord(view),
                               view.applied.log_id() == view.end.log_id());
@@ -335,6 +341,11 @@ void ElectedLeadership::LogRole(const ReplicationView& view) {
   } else if (view.role != MasterRole::kLeader) {  // an election is an event
     CAIRN_LOG(Info, "{}", view.reason);
   }
+}
+
+void ElectedLeadership::RememberCluster(MasterRole role) {
+  if (role != MasterRole::kStandby && role != MasterRole::kLeader) return;
+  if (std::exchange(remembered_, store_->cluster()) != store_->cluster()) marks_.Remember(remembered_);
 }
 
 void ElectedLeadership::AdoptToken(const std::string& token) {

@@ -165,6 +165,11 @@ int MasterServer::port() const { return state_->reception->port(); }
 int MasterServer::console_port() const { return state_->console == nullptr ? 0 : state_->console->port(); }
 std::string MasterServer::cluster_id() const { return state_->leadership->Probe().cluster_id(); }
 
+std::string MasterServer::Obstacle() const {
+  const proto::MasterProbe probe = state_->leadership->Probe();
+  return probe.leads() || !probe.leader_address().empty() ? state_->context.authority->status().message() : probe.reason();
+}
+
 void MasterServer::CollectTimes() {
   if (const auto term = state_->context.term.Borrow()) term->CollectTimes();
 }

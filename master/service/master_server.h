@@ -64,6 +64,7 @@ class MasterServer {
   int port() const;
   int console_port() const;  // 0: there is no console
   std::string cluster_id() const;  // empty while one of several masters has not joined
+  std::string Obstacle() const;    // why commands on this machine would fail now; empty if they work
   // Before a planned stop; see ServingTerm::CollectTimes.
   void CollectTimes();
   // Ends streams, commits what is in the round, syncs the log, closes the store. Repeats do no harm.

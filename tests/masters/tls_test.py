@@ -49,7 +49,7 @@ def the_documented_setup_works(group: Group) -> None:
     os.chdir(group.directory)
     Path("hosts").write_text("127.0.0.1 localhost m1.example m2.example m3.example\n")
     run("mount", "--bind", "hosts", "/etc/hosts")
-    blocks = (ROOT / "docs/operations/install.md").read_text().split("```")
+    blocks = (ROOT / "docs/operations/install-by-hand.md").read_text().split("```")
     commands = next(block for block in blocks if "openssl req" in block).removeprefix("sh")
     run("sh", "-ec", f"{commands}\ncd other\n{commands}")
     for n in 1, 2, 3:

@@ -4,6 +4,7 @@
 
 #include <set>
 
+#include "master/state/state_machine.h"
 #include "tests/replicated_log/log_group.h"
 #include "tests/replicated_log/tail_scenarios.h"
 
@@ -236,6 +237,20 @@ bool SecondMasterWithOneNameExits(LogGroup& group) {
          group[1].role == MasterRole::kStandby;
 }
 
+bool JoinedMasterAwaitsTheConversion(LogGroup& group) {
+  GroupMaster& single = group.Add();
+  GroupMaster& joined = group.Add();
+  const Uuid cluster = single.store->cluster();
+  single.Edit([](MetaTxn* txn) { Initialize({}, txn); });
+  single.options.marks =
+      joined.options.marks = [cluster] { return std::vector<ClusterMark>{{cluster, "mark"}}; };
+  group.Start(joined);
+  group.RunFor(5000);
+  group.Start(single);
+  group.RunFor(5000);
+  return single.role == MasterRole::kLeader && joined.store->cluster() == cluster;
+}
+
 struct RuleScenario {
   LogRule rule;
   const char* name;
@@ -268,6 +283,7 @@ constexpr RuleScenario kRuleScenarios[] = {
     SCENARIO(kAbsentAreLeftBehind, LogStaysShortWithStandbyDead),
     SCENARIO(kHistoryIsCompacted, QuotaIsNeverReached),
     SCENARIO(kNamesAreUnique, SecondMasterWithOneNameExits),
+    SCENARIO(kOnlyOwnIsFounded, JoinedMasterAwaitsTheConversion),
     SCENARIO(kAllWitnessesConfirm, DeafWitnessLacksNothing),
     SCENARIO(kNoCommitPastAGap, BatchForEtcdBringsEarlierPieces),
     SCENARIO(kSyncBeforeConfirming, PieceOutlastsPowerCut),

@@ -110,6 +110,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       LogCanary("gaps_are_detected", master::LogRule::kGapsAreDetected, "dead standby"),
       LogCanary("chain_is_checked", master::LogRule::kChainIsChecked, "restored etcd"),
       LogCanary("peers_witness_the_log", master::LogRule::kPeersWitnessTheLog, "restored etcd"),
+      LogCanary("only_own_is_founded", master::LogRule::kOnlyOwnIsFounded, "empty etcd"),
       LogCanary("trim_only_durable", master::LogRule::kTrimOnlyDurable),
       LogCanary("seeding_pins_the_log", master::LogRule::kSeedingPinsTheLog, "wiped standby"),
       LogCanary("absent_are_left_behind", master::LogRule::kAbsentAreLeftBehind, "dead standby"),

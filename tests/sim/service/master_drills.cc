@@ -18,6 +18,7 @@ void MasterDrills::Run(std::string_view name, uint64_t seed) {
       {"frozen leader", &MasterDrills::FreezeLeader}, {"handover", &MasterDrills::HandOver},
       {"spoilt tail", &MasterDrills::SpoilTail},      {"tail of an earlier list", &MasterDrills::RelistTail},
       {"torn tails", &MasterDrills::TearTails},       {"idle log", &MasterDrills::EndIdleness},
+      {"empty etcd", &MasterDrills::MeetEmptyEtcd},
   };
   const Drill* drill =
       name.empty() ? &kDrills[seed % std::size(kDrills)] : std::ranges::find(kDrills, name, &Drill::name);
@@ -223,6 +224,22 @@ void MasterDrills::RestoreEtcd() {
             NodeName(member->node()) + " does not report the restored etcd: " + member->Reason());
   }
   group_.UndoRestore();
+}
+
+// Nothing in etcd or in its store tells the master that its cluster exists.
+void MasterDrills::MeetEmptyEtcd() {
+  AwaitEqualStores();
+  ReplicatedMaster& early = group_.AnyStandby();
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::Crash);
+  run_(1'000);  // their last requests arrive
+  early.Wipe();
+  group_.RestoreEtcd({});
+  early.Boot();
+  run_(3'000);
+  if (group_.etcd().Head().end().log_id() != 0)
+    world_.Fail(NodeName(early.node()) + " founded a second cluster");
+  group_.UndoRestore();
+  std::ranges::for_each(group_.members(), &ReplicatedMaster::Boot);
 }
 
 }  // namespace cairn::sim::service

@@ -43,6 +43,7 @@ class MasterDrills {
   void LoseStandby();
   void WipeStandby();
   void RestoreEtcd();
+  void MeetEmptyEtcd();
 
   // Until a new leader serves and every session has returned to it.
   void AwaitNewLeader(int64_t within_ms);

@@ -45,6 +45,7 @@ ReplicatedMaster::ReplicatedMaster(Deps deps, NodeId node, const NodeClock& cloc
       core_options_(std::move(core)),
       options_(std::move(replication)) {
   options_.name = options_.address = NodeName(node);
+  options_.marks = [this] { return marks_; };
   tail_.id = node;
   tail_.wait = [this] {
     process_->fibers.Wait(nullptr,
@@ -233,6 +234,8 @@ void ReplicatedMaster::StepRole() {
   if (!step.ok() || process_->fibers.stopped()) return FailUnlessOk(step.status());
   const bool changed = step->role != role();
   process_->step = *step;
+  if (changed && (role() == MasterRole::kLeader || role() == MasterRole::kStandby))
+    marks_ = {{store_->cluster(), "mark"}};
   if (role() == MasterRole::kLeader) return;
   if (changed) world_.Trace(NodeName(node_) + ": " + Reason());
   EndTerm();

@@ -98,6 +98,7 @@ class ReplicatedMaster final : private master::TailLinks {
   master::ReplicationOptions options_;
   std::unique_ptr<ForgetfulStore> store_;
   master::ModelTail tail_;
+  std::vector<master::ClusterMark> marks_;  // outlast Wipe
   std::unique_ptr<Process> process_;
   uint64_t boot_ = 1;
   int64_t stalled_until_ = 0;
