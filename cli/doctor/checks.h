@@ -23,6 +23,9 @@ void CheckKernelAndFuse(DoctorResults& results);
 // Adds only the warnings of this machine's mounts.
 void CheckMounts(DoctorResults& results);
 
+// Whether the units that this machine is set up for are enabled and run. Adds nothing without systemd.
+void CheckUnits(DoctorResults& results);
+
 // Resolves the configured masters, and the masters and chunkservers of `status`, and connects to every
 // address.
 void CheckNamesAndPorts(const std::vector<std::string>& masters, const proto::StatusResponse& status,

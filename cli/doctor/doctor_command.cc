@@ -86,6 +86,7 @@ void RunDoctor(Context& context) {
   DoctorResults results;
   CheckKernelAndFuse(results);
   CheckMounts(results);
+  CheckUnits(results);
   if (const Status checked = CheckClusterFromHere(context, results); !checked.ok())
     results.push_back({"cluster", CheckState::kCritical, checked.message()});
   constexpr std::array kStates{"ok", "warning", "critical"};

@@ -11,6 +11,10 @@ export PATH=/usr/local/bin:/usr/sbin:/usr/bin HOME=/root
 test -z "$(ldconfig -p | grep -E 'grpc|fuse|protobuf|isal')"
 mv /opt/cairn-* '/opt/moved here'
 '/opt/moved here/install'
+chown 1601 /var/backups/cairn; chmod 2770 /var/backups/cairn
+'/opt/moved here/install'
+test $(stat -c %u:%a /var/backups/cairn) = 1601:2770
+ls /usr/local/lib/systemd/system/cairn-sync{.service,.timer,-master.timer}
 test "$(ldd /opt/*/bin/* | awk '$2 == "=>" && $3 != "/opt/moved" {print $1}' | grep -cv '^lib[cm].so')" = 0
 cairn-csi --version
 cairn-master --config /etc/cairn/master.conf --check-config
