@@ -43,8 +43,8 @@ def contents(path: Path) -> bytes | None:
 class Load:
     """Runs in a process of its own: one with open files on a mount could not start the stopped master."""
 
-    def __init__(self, name: str, writer: Path, reader: Path, model: Path) -> None:
-        self.name = name
+    def __init__(self, name: str, writer: Path, reader: Path, model: Path, pause_s: float = 0.02) -> None:
+        self.name, self._pause_s = name, pause_s
         self._writer, self._reader, self._model = writer / name, reader / name, model / name
         self._writer.mkdir()
         self._model.mkdir(parents=True)
@@ -57,7 +57,7 @@ class Load:
         dice = random.Random(self.name)
         # The journal stays open, under its write lease, through all restarts.
         with open(self._writer / "journal", "wb", 0) as journal, open(self._model / "journal", "wb") as copy:
-            while not self._stop.wait(0.02):
+            while not self._stop.wait(self._pause_s):
                 start = time.monotonic()
                 name, seed, record = str(dice.randrange(FILES)), dice.random(), dice.randbytes(1000)
                 change(self._writer, name, seed)

@@ -3,11 +3,10 @@
 import json
 import os
 import shutil
-import subprocess
-from pathlib import Path
 
 import pytest
-from cluster import attempt, run, wait_until
+from cluster import run
+from machine import AUTOFS, Container
 
 SERVERS = "cairn-master cairn-chunkserver"
 WRITER = """[Unit]
@@ -32,54 +31,6 @@ Before=remote-fs-pre.target
 RemainAfterExit=yes
 ExecStop=/bin/sh -c 'tail -qn 1 /var/log/cairn/mount-*.log > /root/witnessed'
 """
-AUTOFS = os.path.exists("/dev/autofs")
-
-
-class Container:
-    def __init__(self, folder):
-        self.root = folder / "root"
-        run("mount", "-t", "tmpfs", "tmpfs", folder)
-        run("mount", "-t", "tmpfs", "tmpfs", "/run")
-        for name in ("root", "upper", "work"):
-            (folder / name).mkdir()
-        run("mount", "-t", "overlay", "-o", f"lowerdir=/,upperdir={folder}/upper,workdir={folder}/work",
-            "overlay", self.root)
-        # None of this machine's services, mounts or clusters.
-        for name in ("etc/systemd/system", "etc/cairn", "var/lib/cairn", "srv/cairn", "etc/init.d"):
-            shutil.rmtree(self.root / name, ignore_errors=True)
-        (self.root / "etc/systemd/system").mkdir()
-        (self.root / "var/lib/man-db/auto-update").unlink(missing_ok=True)  # takes minutes in an emulator
-        (self.root / "etc/fstab").write_text("")
-        (self.root / "etc/machine-id").write_text("1" * 32 + "\n")
-
-    def boot(self):
-        self.process = subprocess.Popen(
-            ["systemd-nspawn", "--boot", "--directory", self.root, "--private-network", "--register=no",
-             "--keep-unit", "--link-journal=no", "--console=read-only", "--bind=/dev/fuse",
-             *["--bind=/dev/autofs"] * AUTOFS])
-        self.wait("systemctl is-active multi-user.target")
-
-    def halt(self):
-        self.process.terminate()  # an orderly shutdown
-        self.process.wait(120)
-
-    def attempt(self, script):
-        init = attempt("pgrep", "--parent", str(self.process.pid), "--exact", "systemd").stdout.strip()
-        return attempt("nsenter", "--target", init or "none", "--all", "--root", "--wd", "sh", "-ec", script)
-
-    def run(self, script):
-        result = self.attempt(script)
-        assert result.returncode == 0, result.stdout + result.stderr
-        return result.stdout
-
-    def wait(self, script):
-        if not wait_until(lambda: self.attempt(script).returncode == 0, 90, 1):
-            self.run(f"journalctl -n 40 --no-pager; {script}")
-
-    def install(self, packages):
-        for name in ("common", "server", "client"):
-            shutil.copy(next(Path(packages).glob(f"cairn-{name}_*.deb")), self.root / f"root/{name}.deb")
-        self.run("cd /root; dpkg --force-confold -i common.deb server.deb client.deb")
 
 
 @pytest.fixture(scope="module")

@@ -1,0 +1,44 @@
+"""CAIRN_MACHINE_IMAGE selects containers of that image instead of namespaces; CAIRN_ETCD_DIR another etcd."""
+
+import os
+import shutil
+
+import pytest
+from fleet import Fleet
+
+
+def open_fleet(binaries, tmp_path_factory):
+    if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
+        pytest.skip("this needs etcd and loop devices")
+    image = os.environ.get("CAIRN_MACHINE_IMAGE")
+    software = binaries.parent / "packages" if image else binaries
+    opened = Fleet(tmp_path_factory.mktemp("fleet"), software, image, os.environ.get("CAIRN_ETCD_DIR"))
+    yield opened
+    opened.close()
+
+
+@pytest.fixture
+def fleet(namespaces, binaries, tmp_path_factory):
+    yield from open_fleet(binaries, tmp_path_factory)
+
+
+@pytest.fixture(scope="module")
+def shared_fleet(namespaces, binaries, tmp_path_factory):
+    yield from open_fleet(binaries, tmp_path_factory)
+
+
+@pytest.fixture
+def story(request, shared_fleet):
+    """For tests that each build on the one before."""
+    if hasattr(request.module, "failed"):
+        pytest.skip(f"{request.module.failed} failed")
+    return shared_fleet
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    report = (yield).get_result()
+    if report.failed and report.when != "teardown":
+        item.module.failed = item.name
+        for used in filter(None, map(item.funcargs.get, ("fleet", "shared_fleet"))):
+            report.sections += [(f"logs of {each.name}", each.log_tails()) for each in used.running()]
