@@ -14,18 +14,20 @@
 #include <sstream>
 
 #include "cli/core/process.h"
-#include "cli/local/waiting.h"
 #include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
 
 Result<std::string> RunEtcdProgramInto(const std::vector<std::string>& line, const std::string& output_file) {
-  constexpr int64_t kPatienceMs = 15'000;
+  constexpr int kPatienceMs = 15'000;
+  constexpr int kPollMs = 20;
   // Nothing is inherited: ETCDCTL_* and proxy variables are meant for other clusters.
   CAIRN_ASSIGN_OR_RETURN(const pid_t pid, Spawn(line, output_file, {"ETCDCTL_API=3"}));
   int exit_code = -1;
-  if (!WaitUntil(kPatienceMs, [&] { return !ChildEnded(pid, &exit_code).empty(); })) {
+  for (int waited_ms = 0; ChildEnded(pid, &exit_code).empty(); waited_ms += kPollMs) {
+    usleep(kPollMs * 1000);
+    if (waited_ms < kPatienceMs) continue;
     kill(pid, SIGKILL);
     waitpid(pid, nullptr, 0);
     return Status(StatusCode::kTimeout, line[0] + " did not finish");

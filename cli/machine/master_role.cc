@@ -22,6 +22,7 @@
 #include "common/daemon.h"
 #include "common/identity/machine.h"
 #include "common/quantity.h"
+#include "common/security/certificates.h"
 
 namespace cairn::cli {
 namespace {
@@ -31,6 +32,7 @@ constexpr char kEtcdMemberFolder[] = "/var/lib/cairn-etcd/member";  // its paren
 // Stored in MachineState.pending: do not change the texts.
 constexpr char kConversionMark[] = "etcd-conversion";
 constexpr char kNewStandbyMark[] = "etcd-new-standby";
+constexpr char kLapsedCertificateMark[] = "etcd-lapsed-certificate";
 constexpr char kNewAuthorityMark[] = "etcd-new-authority";
 constexpr std::array<std::pair<EtcdPhase, const char*>, 4> kEtcdPhaseMarks{
     {{EtcdPhase::kResetting, "etcd-resetting"},
@@ -104,6 +106,21 @@ Result<std::string> ReadPemIfPresent(const std::string& path) {
   Result<std::string> text = ReadSmallFile(path);
   if (text.code() == StatusCode::kNotFound) return std::string();
   return text;
+}
+
+Status RestartForEtcdCertificate(MachineChanges& changes) {
+  if (changes.Pending(kNewAuthorityMark)) {
+    // etcd reads the authority only when it starts.
+    CAIRN_ASSIGN_OR_RETURN(const UnitState etcd, changes.StateOf(kEtcdService));
+    if (etcd != UnitState::kStopped) CAIRN_RETURN_IF_ERROR(changes.Restart(kEtcdService));
+    CAIRN_RETURN_IF_ERROR(changes.Finish(kNewAuthorityMark));
+  }
+  if (!changes.Pending(kLapsedCertificateMark)) return Status::Ok();
+  // A master that starts without a usable certificate exits as for a wrong configuration, and systemd leaves
+  // it failed. One that is still starting may have read the old file.
+  CAIRN_ASSIGN_OR_RETURN(const UnitState master, changes.StateOf(kMasterService));
+  if (master == UnitState::kFailing) CAIRN_RETURN_IF_ERROR(changes.Restart(kMasterService));
+  return changes.Finish(kLapsedCertificateMark);
 }
 
 Status DetachMasterFromEtcd(MachineChanges& changes) {
@@ -377,7 +394,10 @@ Status RenewEtcdCertificate(MachineChanges& changes) {
   CAIRN_ASSIGN_OR_RETURN(present.key, ReadPemIfPresent(files.key));
   CAIRN_ASSIGN_OR_RETURN(const EtcdPems wanted, RenewedEtcdPems(present, order));
   if (wanted != present) {
-    // etcd reads the authority only when it starts.
+    const auto former = security::ReadCertificate(present.certificate);
+    if (!former.ok() || former->expires_unix_seconds <= order.now_unix_seconds || wanted.key != present.key ||
+        wanted.authority != present.authority)
+      CAIRN_RETURN_IF_ERROR(changes.Begin(kLapsedCertificateMark));
     if (!present.authority.empty() && wanted.authority != present.authority)
       CAIRN_RETURN_IF_ERROR(changes.Begin(kNewAuthorityMark));
     CAIRN_RETURN_IF_ERROR(changes.WriteFile(files.authority, wanted.authority, FileAccess::kPublic).status());
@@ -385,10 +405,7 @@ Status RenewEtcdCertificate(MachineChanges& changes) {
     CAIRN_RETURN_IF_ERROR(
         changes.WriteFile(files.certificate, wanted.certificate, FileAccess::kPublic).status());
   }
-  if (!changes.Pending(kNewAuthorityMark)) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const UnitState unit, changes.StateOf(kEtcdService));
-  if (unit != UnitState::kStopped) CAIRN_RETURN_IF_ERROR(changes.Restart(kEtcdService));
-  return changes.Finish(kNewAuthorityMark);
+  return RestartForEtcdCertificate(changes);
 }
 
 Result<std::string> AdvanceMasterRole(MachineChanges& changes, const proto::MachineView& view) {
