@@ -5,6 +5,7 @@
 #include <future>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "client/interrupt.h"
@@ -34,7 +35,7 @@ Result<Epoch> Outcome(const Status& transport, std::span<const std::byte> meta) 
 Status SyncServers(const FileDataContext& context, int64_t timeout_ms, SyncedServers* synced) {
   struct Asked {
     ServerId server;
-    std::future<Result<Epoch>> answer;
+    std::shared_future<Result<Epoch>> answer;
     SyncWatch watch;
   };
   std::vector<Asked> asked;
@@ -42,23 +43,35 @@ Status SyncServers(const FileDataContext& context, int64_t timeout_ms, SyncedSer
   const int64_t patience_ms = std::min(timeout_ms, PatienceMs(context.options));
   const int64_t began_ns = context.clock->NowNanos();
   const int64_t deadline_ns = began_ns + std::max(timeout_ms, SyncWatch::kTimeoutsPerSync * patience_ms) * kNanosPerMilli;
-  for (const ServerEntry& server : context.servers->All()) {
-    if (synced != nullptr && !server.alive) synced->all_up = false;
-    if (!server.alive) continue;
+  const auto ask = [&](const ServerEntry& server) {
     const auto answer = std::make_shared<std::promise<Result<Epoch>>>();
-    asked.push_back({server.server, answer->get_future(), SyncWatch(server.server, began_ns, patience_ms)});
+    auto future = answer->get_future();
     context.counters->requests.fetch_add(1, std::memory_order_relaxed);
     context.transport->Call({server.server, server.address}, wire::MessageType::kFlush, net::SharedBytes::Own(wire::Encode(wire::FlushRequest{})), {},
                               deadline_ns, [answer](const Status& transport, std::span<const std::byte> meta, const net::SharedBytes&) {
                                 answer->set_value(Outcome(transport, meta));
                               });
+    return future;
+  };
+  for (const ServerEntry& server : context.servers->All()) {
+    if (synced != nullptr && !server.alive) synced->all_up = false;
+    if (server.alive) asked.push_back({server.server, ask(server), SyncWatch(server.server, began_ns, patience_ms)});
   }
   Status first;
   std::string names;
   for (auto& [server, answer, watch] : asked) {
     const auto answered = [&answer = answer] { return answer.wait_for(std::chrono::seconds(0)) == std::future_status::ready; };
+    // Only the connection may have failed, so the server is asked once more.
+    bool repeated = false;
+    const auto ended = [&, id = server, reply = &answer] {
+      if (!answered()) return false;
+      const StatusCode code = reply->get().code();
+      if ((code != StatusCode::kUnavailable && code != StatusCode::kTimeout) || std::exchange(repeated, true)) return true;
+      *reply = ask(*context.servers->Find(id));
+      return false;
+    };
     bool silent = false;
-    while (!answered() && !silent && !ThreadInterrupted() && context.servers->Find(server)->alive) {
+    while (!ended() && !silent && !ThreadInterrupted() && context.servers->Find(server)->alive) {
       answer.wait_for(kLook);
       const int64_t now = context.clock->NowNanos();
       for (Asked& each : asked) (void)each.watch.Poll(caller, now);  // the others' time runs too

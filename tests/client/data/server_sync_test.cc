@@ -47,6 +47,17 @@ TEST(ServerSync, NamesThoseThatDidNotSyncAndWhy) {
   EXPECT_THAT(status.message(), Not(HasSubstr("cs4")));
 }
 
+TEST(ServerSync, ABrokenConnectionIsNoFailedSync) {
+  FakeCluster cluster;
+  cluster.server(2).Hold();
+  auto synced = std::async(std::launch::async, [&] { return SyncServers(cluster.context(), kTimeoutMs); });
+  EXPECT_TRUE(FakeCluster::Eventually([&] { return cluster.server(2).held() == 1; }));
+  cluster.server(2).BreakConnections();
+  cluster.server(2).Release();
+  const Status status = synced.get();
+  EXPECT_TRUE(status.ok()) << status.ToString();
+}
+
 TEST(ServerSync, AnOlderServerIsNotTakenForOneThatHasSynced) {
   FakeCluster cluster;
   cluster.server(2).SyncsNoDisks();
