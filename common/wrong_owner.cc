@@ -5,8 +5,9 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
+
+#include "common/shortage.h"
 
 namespace cairn {
 namespace {
@@ -36,7 +37,7 @@ std::string ChownCommand(const std::filesystem::path& path) {
 
 bool IsPermissionError(const Status& status) {
   return status.code() == StatusCode::kAccessDenied || status.code() == StatusCode::kNotPermitted ||
-         status.message().find(std::strerror(EACCES)) != std::string::npos;
+         NamesErrno(status.message(), EACCES);
 }
 
 std::string ExplainWrongOwner(const std::string& path) {

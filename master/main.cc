@@ -313,8 +313,10 @@ int ExitCodeOf(const Status& status) {
 Status BlameOwner(const Flags& flags, const Status& status) {
   std::string why = cairn::IsPermissionError(status) ? cairn::ExplainWrongOwner(flags.data) : "";
   const auto& security = flags.server.core.security;
+  const bool lacks_key = (status.code() == StatusCode::kFailedPrecondition || cairn::IsPermissionError(status)) &&
+                         !cairn::master::ReadClusterKey(security).ok();
   for (const std::string& key : {security.key_file, security.shared_key_file}) {
-    if (why.empty() && access(key.c_str(), F_OK) == 0 && status.message().find(key) != std::string::npos) why = cairn::ExplainWrongOwner(key);
+    if (why.empty() && lacks_key && access(key.c_str(), F_OK) == 0) why = cairn::ExplainWrongOwner(key);
   }
   return why.empty() ? status : Status(StatusCode::kInvalidArgument, status.message() + ". " + why);
 }

@@ -26,6 +26,7 @@ MAY_CALL_SOCKETS = {
     "common/net/stream.cc",
     "common/net/zero_copy_sender.cc",  # part of the TCP stream
     "common/net/local_socket.cc",  # Unix socket
+    "common/readiness.cc",  # Unix socket
     "fuse/mount_status.cc",  # Unix socket
     "fuse/kernel_protocol.cc",  # /dev/fuse
     "fuse/kernel_cache.cc",  # /dev/fuse
