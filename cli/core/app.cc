@@ -13,7 +13,6 @@
 #include "cli/core/config.h"
 #include "cli/core/empty_selectors.h"
 #include "cli/core/find_expression.h"
-#include "cli/machine/commands.h"
 #include "common/command_pages.h"
 #include "common/escape.h"
 #include "common/flag_values.h"

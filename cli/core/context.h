@@ -67,6 +67,7 @@ void RegisterWatchCommand(CLI::App& app, Context& context);
 void RegisterAdminCommands(CLI::App& app, Context& context);   // fsck, chunk, session, master
 void RegisterPolicyCommands(CLI::App& app, Context& context);  // policy
 void RegisterMirrorCommands(CLI::App& app, Context& context);  // mirror
+void RegisterMachineCommands(CLI::App& app, Context& context);  // machine
 void RegisterJoinCommands(CLI::App& app, Context& context);    // join, identity show; after the admin commands
 
 // Says what will happen and asks for a "yes" at the terminal. kCancelled without it, kInvalidArgument without a terminal.

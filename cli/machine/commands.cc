@@ -1,5 +1,4 @@
-#include "cli/machine/commands.h"
-
+// The command line of `cairn machine`.
 #include <fmt/format.h>
 #include <sys/stat.h>
 

@@ -348,7 +348,7 @@ TEST_F(DataPlaneTest, ACrowdFromOneHostIsRefusedTheRest) {
 
 TEST_F(DataPlaneTest, OneClientsLanesLeaveRoomForTheNextClient) {
   options_.max_connections_per_host = 2;
-  const net::Peer peer{{}, "127.0.0.1:" + std::to_string(node().port())};
+  const net::Peer peer{kServer, "127.0.0.1:" + std::to_string(node().port())};
   net::EventLoopThread home;
   net::DataClient busy(home.loop(), {.cluster = kTestCluster, .lanes = 2, .lanes_at_any_rate = true});
   std::set<std::thread::id> threads;
