@@ -19,8 +19,10 @@ ClusterMarks::ClusterMarks(const std::string& store_directory, SecurityOptions s
   std::error_code error;
   const auto data = std::filesystem::absolute(store_directory, error).lexically_normal().parent_path();
   own_places_.push_back(data / "cluster-key");
-  // This one outlasts an emptied data directory. Any other parent may be shared by several clusters.
-  if (data == std::filesystem::path(identity::kPackagedState) / "master")
+  // This one outlasts an emptied data directory. Any other parent may be shared by several clusters, and
+  // scripts start a cluster that was made by hand afresh by emptying its first master's directory.
+  if (data == std::filesystem::path(identity::kPackagedState) / "master" &&
+      ::access("/etc/cairn/machine.json", F_OK) == 0)
     own_places_.push_back(data.parent_path() / "cluster-key");
 }
 

@@ -86,8 +86,25 @@ def test_a_stray_cluster_shows_and_stays_out_of_etcd(site):
     assert not site.etcdctl("get", "--prefix", "--keys-only", "/").strip()
 
 
+def test_a_first_master_made_by_hand_starts_afresh_in_an_emptied_directory(site):
+    data = site.directory / "master"
+    for _ in range(2):
+        site.spawn("m1", site.binaries / "cairn-master", "--data", data, "--listen", site.address["m1"])
+        await_files(site, words=["mkdir"])
+        site.stop("m1")
+        shutil.rmtree(data)
+
+
+@pytest.fixture
+def on_a_machine(site):
+    run("install", "-D", "/dev/null", "/var/lib/etc/cairn/machine.json")
+    run("mount", "-t", "overlay", "-o", "lowerdir=/var/lib/etc:/etc", "overlay", "/etc")
+    yield
+    run("umount", "--lazy", "/etc")
+
+
 @pytest.mark.parametrize("cure", ["restore", "start over"])
-def test_the_packaged_master_waits_in_an_emptied_directory(site, cure):
+def test_a_machines_master_waits_in_an_emptied_directory(site, on_a_machine, cure):
     data, backup = site.directory / "master", site.directory / "backup"
     master = [site.binaries / "cairn-master", "--data", data, "--listen", site.address["m1"]]
     site.spawn("m1", *master)

@@ -35,7 +35,7 @@ def test_each_unit_serves_once_it_is_started(host):
         for role in chunkserver gateway; do cairn token create --role $role | cairn join -; done
         systemctl enable --now cairn-chunkserver; cairn status | grep '1 of 1 up'
         systemctl enable --now cairn-s3; bash -c ': < /dev/tcp/127.0.0.1/9420'
-        test -s /var/lib/cairn/cluster-key.id""")
+        test -s /var/lib/cairn/master/cluster-key.id""")
     assert not complaints(host)
 
 
