@@ -5,3 +5,4 @@ target_compile_definitions(machines_test PRIVATE CAIRN_UNITS="${CMAKE_SOURCE_DIR
 foreach(name kills life refusals)
   cairn_pytest(machines_${name}_test test_${name}.py TIMEOUT 900 LABELS cluster fuse)
 endforeach()
+set_tests_properties(machines_life_test PROPERTIES ENVIRONMENT CAIRN_KILL_SET_UP=1)

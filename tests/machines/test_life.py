@@ -174,7 +174,7 @@ def test_all_start_again_after_their_certificates_expired(story):
     for server in servers:
         backdate_certificate(server, 400)
         assert "will expire" in server.attempt("openssl x509 -checkend 0 -in /etc/cairn/etcd.pem").stdout
-    together(*(each.halt for each in servers))
+    together(*(each.cut_power for each in servers))
     together(*(each.boot for each in (c1, *servers)))
     await_settled(*servers)
     c1.wait("diff -r /root/files /mnt/cairn/files && echo new | dd of=/mnt/cairn/new conv=fsync")

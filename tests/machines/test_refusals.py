@@ -148,8 +148,9 @@ def test_this_clusters_disk_is_taken_only_by_a_replacement_and_kept_when_that_le
     old.run(invite(first))
     first.run("echo bytes to keep > /root/file; cairn cp /root/file cairn:/file")
     heir, stranger = shared_fleet.reinstall(old), invite(first)
+    heir.run("ip address add 10.86.0.200/24 dev eth0")
     with unchanged(first, heir):
-        require_refusal(heir, stranger, "still belongs to chunkserver@s3")
+        require_refusal(heir, f"{stranger} --name s4 --address 10.86.0.200", "belongs to chunkserver@s3")
     first.wait("cairn machine invite --replace s3 --dry-run")
     heir.run(invite(first, "--replace s3"))
     require_refusal(heir, "cairn machine leave", "holds replicas")

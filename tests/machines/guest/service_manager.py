@@ -75,12 +75,13 @@ class Unit:
     def stop(self):
         with self.lock:
             self.stopping.set()
-            signalled = 0
+            signalled, deadline = 0, time.monotonic() + seconds(self.get("TimeoutStopSec", "90"))
             while self.thread and self.thread.is_alive():
-                if (pid := self.pid) not in (0, signalled):
+                overdue = time.monotonic() > deadline
+                if (pid := self.pid) and (pid != signalled or overdue):
                     signalled = pid
                     with contextlib.suppress(ProcessLookupError):
-                        os.killpg(pid, signal.SIGTERM)
+                        os.killpg(pid, signal.SIGKILL if overdue else signal.SIGTERM)
                 self.thread.join(0.05)
         return True
 
