@@ -10,6 +10,7 @@
 #include "common/quantity.h"
 #include "master/access/access_records.h"
 #include "master/access/identities.h"
+#include "master/access/invite_advice.h"
 #include "master/access/seal.h"
 #include "master/log/batch_writer.h"
 #include "master/log/event_log.h"
@@ -95,8 +96,8 @@ Result<proto::TokenRecord> JoinTokens::FindForMachine(const std::string& secret)
   auto token = Find(secret);
   if (!token) return refuse("is unknown or was revoked");
   if (!token->has_machine()) return refuse("is for `cairn join`");
-  if (NowSeconds() >= token->expires_unix_seconds()) return refuse("has expired");
-  if (token->uses_left() == 0) return refuse("was used already");
+  if (NowSeconds() >= token->expires_unix_seconds())
+    return MachineTokenRefused(deps_.writer.reader(), "has expired", token->machine());
   return *std::move(token);
 }
 

@@ -48,7 +48,7 @@ class JoinTokens {
 
   // For machines/.
 
-  // A usable token from `cairn machine invite`.
+  // An unexpired token from `cairn machine invite`. It may have no use left.
   Result<proto::TokenRecord> FindForMachine(const std::string& secret) const;
   void Spend(proto::TokenRecord token);
   Status CheckRoom(size_t count) const;

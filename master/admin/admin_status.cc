@@ -335,12 +335,12 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   deps_.cold.FillStatus(response);
   AddSecurityWarnings(deps_.meta, deps_.options.security, response);
   AddTokenFindings(deps_.meta, deps_.time.wall() / kNanosPerSecond, response);
-  AddMachineFindings(deps_.machines, group, response);
   deps_.volume_admin.List(response->mutable_volumes());
   AddSnapshotStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   AddFeedStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   AddConsumerStatus(deps_.meta, response);
   if (master_group_) AddMasterGroup(group, response);
+  AddMachineFindings(deps_.machines, group, response);  // amends the group's advice
 }
 
 proto::Event ToProto(const NumberedEvent& event) {

@@ -10,7 +10,9 @@
 #include "common/security/principal.h"
 #include "master/access/access_records.h"
 #include "master/access/grants.h"
+#include "master/access/invite_advice.h"
 #include "master/access/join_tokens.h"
+#include "master/access/seal.h"
 #include "master/log/event_log.h"
 #include "master/machines/master_machines.h"
 #include "master/store/feature_level.h"
@@ -98,6 +100,36 @@ proto::TokenRecord RoleTokenFor(const proto::MachineRecord& machine, proto::Role
     grant.set_all_volumes(proto::ACCESS_WRITE);
   }
   return token;
+}
+
+// A use leaves a receipt, which is a spent token with this secret, and is forgotten as those are.
+std::string TokenReceiptSecret(const proto::MachineRequest& request, const proto::TokenRecord& token) {
+  return request.secret() + token.id();
+}
+
+// A token's uses count machines, not roles. But each adoption needs a use of its own.
+bool HasTokenReceipt(const MetaReader& meta, const proto::MachineRequest& request,
+                     const proto::TokenRecord& token) {
+  return token.machine().replaces() != kReplacesSingleMaster &&
+         std::ranges::count(AllJoinTokens(meta), HashOfSecret(TokenReceiptSecret(request, token)),
+                            &proto::TokenRecord::secret_hash) != 0;
+}
+
+Result<proto::TokenRecord> TokenOfApplicant(const MachineEnrolment::Deps& deps,
+                                            const proto::MachineRequest& request) {
+  auto token = deps.tokens.FindForMachine(request.token_secret());
+  if (!token.ok() || token->uses_left() > 0 || HasTokenReceipt(deps.meta, request, *token)) return token;
+  return MachineTokenRefused(deps.meta, "was used already", token->machine());
+}
+
+// MachineRemoval::AddAdvice does not know that the disks come back with this very request.
+void DropAdviceOnBroughtServers(const proto::MachineRequest& request, MachineWarnings* warnings) {
+  for (const uint32_t server : request.servers()) {
+    const std::string start = fmt::format("chunkserver {} of ", ToString(ServerId(server)));
+    const auto advice =
+        std::ranges::find_if(*warnings, [&](const std::string& text) { return text.starts_with(start); });
+    if (advice != warnings->end()) warnings->erase(advice);
+  }
 }
 
 }  // namespace
@@ -194,9 +226,9 @@ Status MachineEnrolment::PlanWithToken(const proto::TokenRecord& token, const pr
                                        MachineWarnings* warnings) const {
   const proto::MachineGrant& grant = token.machine();
   if (const auto beyond = MachineRolesBeyond(added, grant.roles()); HasMachineRole(beyond)) {
-    return {StatusCode::kAccessDenied,
-            fmt::format("the token does not allow the role {}: get one with `cairn machine invite --role {}`",
-                        MachineRolesText(beyond), MachineRolesText(added))};
+    proto::MachineGrant wanted = grant;
+    *wanted.mutable_roles() = added;
+    return MachineTokenRefused(deps_.meta, "does not allow the role " + MachineRolesText(beyond), wanted);
   }
   plan->token = token;
   if (added.client()) *plan->machine.mutable_client_grant() = token.grant();
@@ -212,6 +244,9 @@ Status MachineEnrolment::PlanWithToken(const proto::TokenRecord& token, const pr
   if (const proto::MachineRecord* replaced = deps_.machines.Find(grant.replaces())) {
     CAIRN_RETURN_IF_ERROR(deps_.removal.Check(*replaced, group, /*force=*/false, warnings));
     plan->replaced.insert(replaced->id());
+    if (IsMemberMachine(*replaced))
+      warnings->Add("this join removes the former machine " + replaced->name() +
+                    " and revokes its identities");
   }
   return added.master() ? CheckNewMaster(grant.replaces(), group) : Status::Ok();
 }
@@ -222,7 +257,7 @@ Result<MachineEnrolment::Plan> MachineEnrolment::MakePlan(const proto::MachineRe
   Plan plan;
   proto::MachineRecord& machine = plan.machine;
   machine.set_id(identity::MachineId(request.secret()));
-  const auto token = deps_.tokens.FindForMachine(request.token_secret());
+  const auto token = TokenOfApplicant(deps_, request);
   if (const proto::MachineRecord* known = deps_.machines.Find(machine.id())) {
     CAIRN_RETURN_IF_ERROR(CheckSameMachine(*known, request));
     machine = *known;
@@ -290,11 +325,15 @@ Result<MachineEnrolment::Plan> MachineEnrolment::Enrol(const proto::MachineReque
   CAIRN_ASSIGN_OR_RETURN(Plan plan, MakePlan(request, group, warnings));
   proto::MachineRecord& machine = plan.machine;
   CAIRN_RETURN_IF_ERROR(deps_.tokens.CheckRoom(identity::IdentityRolesOf(machine.roles()).size()));
+  DropAdviceOnBroughtServers(request, warnings);
   if (request.action() == proto::MachineRequest::PREVIEW) return plan;
 
   if (plan.token) {
     const proto::TokenRecord& token = *plan.token;
-    deps_.tokens.Spend(token);
+    if (!HasTokenReceipt(deps_.meta, request, token)) {
+      deps_.tokens.Spend(token);
+      deps_.tokens.PutForRole({}, TokenReceiptSecret(request, token));
+    }
     for (const std::string& id : plan.replaced) deps_.removal.Begin(id, group, token.created_by());
     if (plan.takes_over) ForgetFormerMasters(plan, group);
     deps_.events.Add(Severity::kInfo, "machine.joined",

@@ -48,8 +48,8 @@ Status MachineRemoval::CheckServers(const proto::MachineRecord& machine) const {
     return {
         StatusCode::kFailedPrecondition,
         fmt::format("chunkserver {0} on {1} is running and holds replicas: first run `cairn server drain {0} "
-                    "--wait`, or stop it if its disks move to another machine; `cairn machine remove {1} "
-                    "--force` cuts it off",
+                    "--wait` and `cairn server remove {0}`, or stop it if its disks move to another machine; "
+                    "`cairn machine remove {1} --force` cuts it off",
                     ToString(server->id), machine.name())};
   }
   return Status::Ok();
@@ -57,10 +57,15 @@ Status MachineRemoval::CheckServers(const proto::MachineRecord& machine) const {
 
 void MachineRemoval::AddAdvice(const proto::MachineRecord& machine, MachineWarnings* warnings) const {
   for (const ServerInfo* server : ServersOnMachine(deps_.servers, machine)) {
+    if (server->mode == proto::SERVER_DRAINING && ChunkCursor(server->id).NextPage(deps_.meta, 1).empty()) {
+      warnings->Add(fmt::format(
+          "chunkserver {0} of {1} is drained, but counts as down until you run `cairn server remove {0}`",
+          ToString(server->id), machine.name()));
+      continue;
+    }
     warnings->Add(
         fmt::format("chunkserver {0} of {1} counts as down until a machine joins with all its disks "
-                    "(--disk), or you give "
-                    "it up with `cairn server remove {0} --force --reason TEXT`",
+                    "(--disk), or you give it up with `cairn server remove {0} --force --reason TEXT`",
                     ToString(server->id), machine.name()));
   }
   if (machine.roles().master()) {

@@ -15,10 +15,48 @@ namespace {
 constexpr char kMachineFindingPrefix[] = "machine ";
 constexpr size_t kMaxMachineFindings = 10;  // of servers, and of clients
 
-const char* MachineStateName(const MachineRegistry& machines, const proto::MachineRecord& machine,
-                             const proto::MasterGroupStatus& group) {
+// Its daemons tell sooner than its silence does, and one that runs shows that the machine does.
+bool IsMachineDown(const MachineRegistry& machines, const ServerRegistry& servers,
+                   const proto::MachineRecord& machine, const proto::MasterGroupStatus& group) {
+  bool has_daemon = false;
+  for (const ServerInfo* server : ServersOnMachine(servers, machine)) {
+    if (server->up) return false;
+    has_daemon = true;
+  }
+  for (const proto::MasterStatus& master : group.masters()) {
+    if (!machine.roles().master() || !IsMasterOn(machine, master)) continue;
+    if (master.role() != "down") return false;
+    has_daemon = true;
+  }
+  return (has_daemon && machine.report().set_up()) || machines.IsSilent(machine.id());
+}
+
+bool AwaitsItsChunkserver(const ServerRegistry& servers, const proto::MachineRecord& machine) {
+  if (!machine.roles().chunkserver() || !ServersOnMachine(servers, machine).empty()) return false;
+  // One that was removed is not awaited.
+  const std::string address = identity::MachineAddress(machine.host(), identity::kMachineChunkserverPort);
+  return std::ranges::none_of(servers.all(),
+                              [&](const auto& each) { return each.second.address == address; });
+}
+
+// Masters judge their group without the registry. Their advice would leave the machine and its etcd member.
+void AdviseReplacingMachine(const proto::MachineRecord& machine, const proto::MasterGroupStatus& group,
+                            MachineWarnings* reasons) {
+  for (const proto::MasterStatus& master : group.masters()) {
+    if (!IsMemberMachine(machine) || !IsMasterOn(machine, master)) continue;
+    const std::string by_hand = "`cairn master remove " + master.name() + "`";
+    for (std::string& reason : *reasons) {
+      if (const size_t at = reason.find(by_hand); at != std::string::npos)
+        reason.replace(at, by_hand.size(), "`cairn machine invite --replace " + machine.name() + "`");
+    }
+  }
+}
+
+const char* MachineStateName(const MachineRegistry& machines, const ServerRegistry& servers,
+                             const proto::MachineRecord& machine, const proto::MasterGroupStatus& group) {
   if (!IsMemberMachine(machine)) return "leaving";
-  if (!machine.report().set_up()) return "joining";
+  if (IsMachineDown(machines, servers, machine, group)) return "down";
+  if (!machine.report().set_up() || AwaitsItsChunkserver(servers, machine)) return "joining";
   if (!machine.roles().master()) return "ready";
   if (group.has_etcd()) return machine.report().votes() ? "ready" : "joining";
   if (RunsLeader(machine, group)) return "ready";
@@ -48,7 +86,7 @@ void ListMachines(const MachineRegistry& machines, const ServerRegistry& servers
     info->set_name(machine->name());
     info->set_host(machine->host());
     for (const std::string& role : identity::MachineRoleNames(machine->roles())) info->add_roles(role);
-    info->set_state(MachineStateName(machines, *machine, group));
+    info->set_state(MachineStateName(machines, servers, *machine, group));
     info->set_problem(MachineProblem(machines, *machine));
     info->set_seen_unix_seconds(machines.SeenUnixSeconds(machine->id()));
     for (const ServerInfo* server : ServersOnMachine(servers, *machine))
@@ -58,6 +96,11 @@ void ListMachines(const MachineRegistry& machines, const ServerRegistry& servers
 
 void AddMachineFindings(const MachineRegistry& machines, const proto::MasterGroupStatus& group,
                         proto::StatusResponse* status) {
+  for (const proto::MachineRecord& machine : machines.Masters()) {
+    AdviseReplacingMachine(machine, group, status->mutable_reasons());
+    if (status->has_master_group())
+      AdviseReplacingMachine(machine, group, status->mutable_master_group()->mutable_reasons());
+  }
   size_t servers = 0;
   size_t clients = 0;
   for (const auto& [id, machine] : machines.all()) {

@@ -7,6 +7,7 @@
 #include <bit>
 
 #include "common/identity/machine.h"
+#include "master/health/master_findings.h"
 #include "master/leader/components.h"
 #include "master/machines/machine_status.h"
 #include "master/store/feature_level.h"
@@ -76,8 +77,17 @@ class MasterMachines : public ::testing::Test {
   }
   proto::StatusResponse Findings() {
     proto::StatusResponse status;
+    JudgeMasterGroup(&group_);
+    AddMasterGroup(group_, &status);
     AddMachineFindings(parts().machines, group_, &status);
     return status;
+  }
+  std::string ListedStates() {
+    proto::SecurityResponse list;
+    ListMachines(parts().machines, parts().servers, group_, &list);
+    std::string states;
+    for (const proto::MachineInfo& machine : list.machines()) states += machine.state() + " ";
+    return states;
   }
   void Wait(int64_t seconds) {
     h_.clock().Advance(seconds * kNanosPerSecond);
@@ -205,6 +215,24 @@ TEST_F(MasterMachines, AfterAdoptionDeadMastersFoundNothingAndCanBeRemoved) {
   EXPECT_EQ(StateOf("m1"), Record::REMOVED);
   EXPECT_FALSE(Ask("m1+", Request::FOUND_ETCD)->has_founding());
   EXPECT_TRUE(Ask("m2", Request::LEAVE).ok() && Ask("m3", Request::LEAVE).ok());
+}
+
+TEST_F(MasterMachines, ADeadMastersMachineIsDownAndToBeReplaced) {
+  Replicate(3);
+  group_.mutable_masters(1)->set_role("down");
+  AddMaster("by-hand", "down");
+  EXPECT_EQ(ListedStates(), "ready down ready ");
+  const std::string status = Findings().SerializeAsString();
+  EXPECT_NE(status.find("machine invite --replace m2"), std::string::npos);
+  EXPECT_EQ(status.find("master remove m2"), std::string::npos);
+  EXPECT_NE(status.find("master remove by-hand"), std::string::npos);
+}
+
+TEST_F(MasterMachines, ASilentMachineIsDownUnlessADaemonRuns) {
+  ASSERT_TRUE(Join("m2").ok());
+  EXPECT_EQ(ListedStates(), "ready waiting ");
+  Wait(310);
+  EXPECT_EQ(ListedStates(), "ready down ");
 }
 
 TEST_F(MasterMachines, SilenceIsAWarning) {

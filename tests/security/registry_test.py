@@ -15,6 +15,7 @@ from wire import Link, code, crc32c, pb
 
 MASTER = "127.0.0.1:9400"
 ROLES = dict(master=pb.ROLE_MASTER, admin=pb.ROLE_ADMIN, chunkserver=pb.ROLE_CHUNKSERVER, host=pb.ROLE_HOST)
+BOTH = dict(chunkserver=True, client=True)
 machines = {}
 
 
@@ -77,9 +78,10 @@ class Machine:
         return try_cairn("join", plain_token(self.token, role, secret), "--identity", directory)
 
 
-def start(program, *options):
-    run(f"bin/cairn-{program}", "--background", "--pid-file", Path(f"{program}.pid").absolute(), "--log-file",
-        Path(f"cluster/log/{program}").absolute(), *options)
+def start(program, *options, name=None):
+    name = name or program
+    run(f"bin/cairn-{program}", "--background", "--pid-file", Path(f"{name}.pid").absolute(), "--log-file",
+        Path(f"cluster/log/{name}").absolute(), *options)
 
 
 def stop(program):
@@ -160,11 +162,14 @@ def a_revoked_identity_stays_revoked(_):
 def a_new_machine_takes_over_the_disks(_):
     old = Machine("s", "127.0.0.2", "chunkserver", invite())
     old.ask("ENROL")
+    old.ask("SYNC", report=dict(set_up=True))
+    require(listed()["s"]["state"] == "joining", "it is ready without its chunkserver")
     start_chunkserver(old, "s-old")
+    require(listed()["s"]["state"] == "ready", "it is not ready")
     new = machines["s"] = Machine("s", "127.0.0.3", "chunkserver", invite("--replace", "s"))
     run("bin/cairn", "--master", MASTER, "policy", "set", "/", "replicas=1,write_quorum=1")
     run("bin/cairn", "--master", MASTER, "cp", "nsswitch.conf", "cairn:/file")
-    refused(try_cairn("machine", "remove", "s"), "server drain cs1")
+    refused(try_cairn("machine", "remove", "s"), "server drain cs1 --wait` and `cairn server remove cs1`")
     refused(try_cairn("machine", "invite", "--replace", "s"), "holds replicas")
     new.is_refused("holds replicas", "ENROL")
     require("server remove cs1" in str(cairn("machine", "remove", "s", "--force", "--dry-run")), "no advice")
@@ -174,7 +179,13 @@ def a_new_machine_takes_over_the_disks(_):
     stop("chunkserver")
     require(wait_until(lambda: code(new.send("PREVIEW")) == "ok"), "the replacement is refused")
     require(not new.ask("PREVIEW", servers=[1]).servers[0].owner, "the disks seem taken")
-    new.ask("ENROL")
+    require(listed()["s"]["state"] == "down", "it is not down")
+    new.is_refused("--role chunkserver,client --replace s`", "ENROL", roles=BOTH)
+    require("cs1" in str(new.ask("PREVIEW").warnings), "no warning of the disks that it lacks")
+    warnings = str(new.ask("ENROL", servers=[1]).warnings)
+    require("former machine s" in warnings and "cs1" not in warnings, warnings)
+    other.token = new.token
+    other.is_refused("--role chunkserver`", "ENROL")
     start_chunkserver(new, "s-new")
     require("hosts" in try_cairn("cat", "/file").stdout, "the file is lost")
     require(old.ask("SYNC").self.state == pb.MachineRecord.REMOVED, "the old machine does not learn it")
@@ -204,6 +215,41 @@ def removal_survives_a_crash(_):
     require(try_cairn("fsck").returncode == 0, "fsck complains")
 
 
+def uses_count_machines(_):
+    token = invite("--uses", "3")
+    first, second, third, fourth = (Machine(f"u{n}", f"127.0.1.{n}", "client", token) for n in range(4))
+    first.ask("ENROL")
+    first.ask("ENROL", roles=BOTH)
+    second.ask("ENROL")
+    third.ask("ENROL")
+    require(second.ask("ENROL", roles=BOTH).self.roles.chunkserver, "the role was not added")
+    fourth.is_refused("used already: get a new one with `cairn machine invite --role chunkserver,", "ENROL")
+    fourth.token = invite("--expires", "3s")
+    fourth.ask("ENROL")
+    require(wait_until(lambda: code(fourth.send("PREVIEW", roles=BOTH)) != "ok"), "it does not expire")
+    fourth.is_refused("expired: get a new one with `cairn machine invite --role chunk", "ENROL", roles=BOTH)
+    fourth.token = token
+    fourth.is_refused("used already", "ENROL", roles=BOTH)
+    cairn("token", "revoke", token)
+    third.is_refused("revoked", "ENROL", roles=BOTH)
+
+
+def the_advice_on_a_drained_server_ends_healthy(_):
+    machine = Machine("d", "127.0.0.5", "chunkserver", invite())
+    machine.ask("ENROL")
+    machine.join("chunkserver", "d")
+    start("chunkserver", "--master", MASTER, "--data", Path("disk2").absolute(), "--identity",
+          Path("d").absolute(), "--listen", "127.0.0.5:9410", name="second")
+    require(wait_until(lambda: [s.up for s in machine.ask("SYNC", servers=[1, 2]).servers] == [True, True]),
+            "they did not register")
+    run("bin/cairn", "--master", MASTER, "server", "drain", "cs1", "--wait")
+    require("`cairn server remove cs1`" in str(cairn("machine", "remove", "s")["warnings"]), "no advice")
+    require(wait_until(lambda: not machine.ask("SYNC", servers=[1]).servers[0].up), "it is not cut off")
+    run("bin/cairn", "--master", MASTER, "server", "remove", "cs1")
+    require(wait_until(lambda: json.loads(try_cairn("status", "--json").stdout)["health"] == "healthy"),
+            try_cairn("status").stdout)
+
+
 def a_restore_and_a_new_authority_forget_machines(_):
     cairn("master", "backup", Path("backup").absolute())
     young = Machine("young", "::1", "client", invite())
@@ -213,7 +259,7 @@ def a_restore_and_a_new_authority_forget_machines(_):
     offline = ("bin/cairn-master", "--data", "restored", "--cluster-key-file", Path("key").absolute())
     run(*offline, "--restore", "backup")
     start_master("restored")
-    machines["s"].ask("SYNC")
+    machines["c"].ask("SYNC")
     young.is_refused("does not know", "SYNC")
     young.token = invite()
     young.ask("ENROL")
@@ -226,4 +272,5 @@ def a_restore_and_a_new_authority_forget_machines(_):
 
 main(invitations_are_checked, a_machine_token_is_no_plain_token, refusals_and_previews_change_nothing,
      a_revoked_identity_stays_revoked, a_new_machine_takes_over_the_disks, problems_are_shown,
-     removal_survives_a_crash, a_restore_and_a_new_authority_forget_machines)
+     removal_survives_a_crash, uses_count_machines, the_advice_on_a_drained_server_ends_healthy,
+     a_restore_and_a_new_authority_forget_machines)
