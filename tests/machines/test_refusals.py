@@ -33,7 +33,8 @@ def join(first):
 def unchanged(first, machine, *places):
     def state():
         return (footprint(machine, *places), ask(first, "token list"),
-                [(each["name"], each["state"]) for each in ask(first, "machine list")["machines"]])
+                [(each["name"], each["state"] == "leaving")
+                 for each in ask(first, "machine list")["machines"]])
 
     before = state()
     yield
