@@ -97,7 +97,8 @@ Result<std::vector<std::string>> FindMasters(const Context& context) {
   return Status(
       StatusCode::kUnavailable,
       "no cluster is known: give --master host:port, set CAIRN_MASTER, write `master = host:port` to "
-      "~/.config/cairn/config, run `cairn join TOKEN`, or start a local cluster with `cairn up`");
+      "~/.config/cairn/config, set this machine up with `cairn machine init` or `cairn machine join`, "
+      "run `cairn join TOKEN`, or start a local cluster with `cairn up`");
 }
 
 bool IsMasterOf(const LocalLayout& layout, const std::string& master) {

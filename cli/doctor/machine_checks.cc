@@ -3,6 +3,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstring>
 #include <deque>
 #include <future>
@@ -79,7 +80,13 @@ void CheckNamesAndPorts(const std::vector<std::string>& masters, const proto::St
                         DoctorResults& results) {
   constexpr size_t kAtOnce = 32;
   std::map<std::string, std::string> targets;
-  for (const std::string& address : masters) targets[address] = "master " + address;
+  // Of two masters, one has just answered, and the other is not started until there is a third.
+  const bool one_waits = std::ranges::any_of(status.notes(), [](const std::string& note) {
+    return note.starts_with("failover waits for a third master");
+  });
+  for (const std::string& address : masters) {
+    if (!one_waits) targets[address] = "master " + address;
+  }
   // Nobody is given a single master's own address, which may be a wildcard.
   for (const proto::MasterStatus& master : status.master_group().masters()) {
     if (status.master_group().has_etcd()) targets[master.address()] = "master " + master.name();

@@ -88,6 +88,9 @@ NeededUnits UnitsNeededHere() {
 }
 
 std::string ProblemOfUnit(const std::string& unit, bool enabled, const std::string& activity) {
+  // After a purge, the unit would start with the example's settings.
+  if (!enabled && access("/etc/cairn/machine.json", F_OK) == 0 && UnitsNeededByMachine("").contains(unit))
+    return "is disabled, so it does not start at boot: `cairn machine join` repairs this machine's set-up";
   if (!enabled) {
     return fmt::format(
         "is disabled, so it does not start at boot: run `systemctl enable --now {}`, or mask it if it is "

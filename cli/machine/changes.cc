@@ -101,7 +101,7 @@ Status MachineChanges::Lock() {
   next.l_type = F_WRLCK;
   while (fcntl(lock_.fd(), F_OFD_SETLK, &next) != 0 || flock(lock_.fd(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EAGAIN) return ErrnoStatus(errno, "lock " + path);
-    CAIRN_RETURN_IF_ERROR(Pause("another `cairn machine` command on this machine"));
+    CAIRN_RETURN_IF_ERROR(Pause("this machine's periodic sync, or another `cairn machine` command"));
   }
   next.l_type = F_UNLCK;
   return fcntl(lock_.fd(), F_OFD_SETLK, &next) == 0 ? Status::Ok() : ErrnoStatus(errno, "lock " + path);
@@ -226,10 +226,11 @@ Result<bool> MachineChanges::WriteFile(const std::string& path, const std::strin
     mode = 0640;
   }
   const auto prepare = [&](int fd) { return fchown(fd, 0, owner.gid) != 0 ? -1 : fchmod(fd, mode); };
-  CAIRN_RETURN_IF_ERROR(Step("write " + path, [&] {
+  const auto replace = [&] {
     CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(std::filesystem::path(path).parent_path()));
     return ReplaceFile(path, content, {.prepare = prepare});
-  }));
+  };
+  CAIRN_RETURN_IF_ERROR(Step("write " + path, replace));
   return true;
 }
 
@@ -272,11 +273,12 @@ Result<bool> MachineChanges::Configure(const std::string& file, const ConfigValu
     keys.push_back(key);
   }
   if (!keys.empty()) {
-    CAIRN_RETURN_IF_ERROR(Step(fmt::format("set {} in {}", fmt::join(keys, ", "), path), [&] {
+    const auto rewrite = [&] {
       CAIRN_RETURN_IF_ERROR(CheckDaemonConfig(file, text));
       CAIRN_RETURN_IF_ERROR(Begin(mark));
       return RewriteFile(path, text);
-    }));
+    };
+    CAIRN_RETURN_IF_ERROR(Step(fmt::format("set {} in {}", fmt::join(keys, ", "), path), rewrite));
   }
   for (const auto& [key, value] : values)
     NoteWrittenBySetUp(state_, file + " " + key, PlainConfigValue(value));

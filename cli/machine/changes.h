@@ -73,7 +73,7 @@ class MachineChanges {
   // `file` is a name in /etc/cairn. A value that an administrator has changed stays, with a warning.
   // `mark` is begun before the file changes.
   Result<bool> Configure(const std::string& file, const ConfigValues& values, const std::string& mark = "");
-  // Lets Configure replace the present value, for a list that the administrator has asked to extend.
+  // Lets Configure replace the present value, which the administrator has asked for with a flag.
   Status Claim(const std::string& file, const std::string& key);
   // Takes back what Configure wrote for the keys that begin with `prefix`.
   Result<bool> Unconfigure(const std::string& file, const std::string& prefix);

@@ -71,6 +71,10 @@ void MachineChecks::OfThisMachine() {
   Note(identity::CheckMachineName(plan_.name));
   if (!plan_.host.empty() && Note(identity::CheckMachineHost(plan_.host)) && server)
     Note(CheckOwnAddress(plan_.host));
+  if (plan_.roles.master() && !plan_.init && !is_set_up() && !FindProgram("cairn-master").ok())
+    Refuse(
+        "this token would make this machine a master; for a client, get one from `cairn machine invite "
+        "--role client`");
   if (server && Note(CheckProgramOfPackage("cairn-master", "cairn-server"))) Note(ServiceUser().status());
   if (const Status etcd = plan_.roles.master() ? CheckEtcdPrograms() : Status::Ok();
       !etcd.ok() && plan_.init) {
@@ -176,8 +180,11 @@ Status MachineChecks::OfDaemonConfig(const std::string& file, uint16_t port, boo
   }
   if (!FindConfigValue(text, "advertise"))
     text = DecodeText(text) + fmt::format("\nadvertise = localhost:{}", port);
-  if (!master && !plan_.disks.empty())
-    text = DecodeText(text) + "\nmaster = localhost\ndata = " + ConfigList(plan_.disks);
+  std::vector<std::string> disks = plan_.disks;
+  if (disks.empty() && !FindConfigValue(text, "data"))
+    disks.assign(changes_.state().disks().begin(), changes_.state().disks().end());
+  if (!master && !disks.empty())
+    text = DecodeText(text) + "\nmaster = localhost\ndata = " + ConfigList(disks);
   const Status valid = CheckDaemonConfig(file, text);
   return valid.code() == StatusCode::kNotFound ? Status::Ok() : valid;
 }
@@ -254,8 +261,11 @@ void MachineChecks::OfDiskOwners(const std::string& cluster) {
   for (const std::string& path : plan_.disks) {
     const auto disk = InspectDisk(path);
     if (disk.ok() && !disk->cluster.empty() && disk->cluster != cluster)
-      Refuse(fmt::format("the disk {} belongs to another cluster, {}; leave it out, or empty it yourself",
-                         path, disk->cluster));
+      Refuse(
+          fmt::format("the disk {} belongs to another cluster, {}, and may hold the only copy of some data; "
+                      "leave it out, or return to that cluster with the line that `cairn machine invite "
+                      "--replace NAME` prints there",
+                      path, disk->cluster));
   }
 }
 
@@ -302,8 +312,10 @@ void MachineChecks::OfCluster(const proto::MachineView& view) {
   }
   for (const auto& server : view.servers()) {
     if (server.removed() || server.owner().empty() || plan_.adopt) continue;
-    Refuse(fmt::format("a disk is of cs{}, which still belongs to {}; remove or replace that machine first",
-                       server.id(), server.owner()));
+    Refuse(
+        fmt::format("a disk is of cs{}, which still belongs to {}; to take that machine's place, use a token "
+                    "from `cairn machine invite --replace NAME`",
+                    server.id(), server.owner()));
   }
   // A master that has begun must be able to finish: the others may be waiting for it.
   if (!plan_.roles.master() || plan_.init ||

@@ -6,6 +6,7 @@
 
 #include "cli/core/context.h"
 #include "cli/core/json_file.h"
+#include "cli/machine/layout.h"
 #include "cli/machine/system.h"
 #include "common/config/default_cluster.h"
 #include "common/identity/join_client.h"
@@ -58,6 +59,10 @@ Status CheckViewForFiles(proto::MachineView& view) {
 
 Result<proto::MachineView> AskCluster(const proto::MachineState& state, proto::MachineRequest request) {
   request.set_secret(state.secret());
+  if (request.has_report() && request.report().problem().empty() &&
+      std::ranges::count(state.pending(), std::string(kUnfinishedMark)) != 0)
+    request.mutable_report()->set_problem(
+        "waits for an unfinished `cairn machine init` or `join` to be repeated");
   proto::JoinRequest question;
   question.set_machine(request.SerializeAsString());
   // A pinned connection ignores the certificate's dates, so it also works with a clock that is wrong by

@@ -3,16 +3,19 @@
 #include <sys/stat.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include "cli/admin/admin_client.h"
 #include "cli/admin/security_text.h"
 #include "cli/core/config.h"
 #include "cli/core/flag_units.h"
 #include "cli/machine/checks.h"
 #include "cli/machine/config_edits.h"
 #include "cli/machine/credentials.h"
+#include "cli/machine/layout.h"
 #include "cli/machine/registry_commands.h"
 #include "cli/machine/set_up.h"
 #include "cli/machine/sync.h"
@@ -40,8 +43,8 @@ struct FirstInvitation {
 };
 constexpr FirstInvitation kFirstInvitations[] = {
     {"master", "the next two servers, for failover", true, true, 2},
-    {"chunkserver", "further servers", false, true, 100},
-    {"client", "clients", false, false, 100}};
+    {"chunkserver", "up to 100 further servers", false, true, 100},
+    {"client", "up to 100 clients", false, false, 100}};
 
 Status NormalizeMachinePath(std::string& path) {
   if (path.empty()) return Status::Ok();
@@ -65,6 +68,17 @@ Status NormalizeMachineFlags(MachinePlan& plan) {
   return CheckConfigText(plan.zone);
 }
 
+// --disk takes all words up to the next flag.
+void TakeTokenFromDisks(MachineFlags& flags) {
+  std::erase(flags.token, "");  // as a repeated init gives it to a script
+  std::vector<std::string>& disks = flags.plan.disks;
+  if (!flags.token.empty() || disks.size() < 2 ||
+      !(disks.back() == "-" || disks.back().starts_with("cairn1-")))
+    return;
+  flags.token.push_back(disks.back());
+  disks.pop_back();
+}
+
 // One run of a command, with what it prints at its end.
 class MachineCommand {
  public:
@@ -84,20 +98,32 @@ class MachineCommand {
     DescribeSetUp();
     CAIRN_ASSIGN_OR_RETURN(const std::string key, ClusterKeyOfMachine(changes_));
     result_["secret_file"] = key;
+    for (const FirstInvitation& invitation : kFirstInvitations)
+      result_["join"][invitation.key] = {{"token", ""}, {"command", ""}};
     if (flags_.dry_run) return Status::Ok();
     text_ += "\nSave a copy of " + EscapeLine(key) + " apart from the backups: they need it.\n";
+    CAIRN_ASSIGN_OR_RETURN(const bool invites, NeedsInvitations());
+    if (!invites) {
+      text_ += "`cairn machine invite` prints the line for another machine.\n";
+      return Status::Ok();
+    }
     text_ += "These lines work for an hour; `cairn machine invite` makes more.\n";
     for (const FirstInvitation& invitation : kFirstInvitations) CAIRN_RETURN_IF_ERROR(Invite(invitation));
     return Status::Ok();
   }
 
   Status Join() {
-    CAIRN_ASSIGN_OR_RETURN(proto::JoinToken token, ReadJoinToken(context_, flags_.token));
+    TakeTokenFromDisks(flags_);
+    proto::JoinToken token;
+    if (!flags_.token.empty()) {
+      CAIRN_ASSIGN_OR_RETURN(token, ReadJoinToken(context_, flags_.token));
+    }
     if (!context_.master.empty()) {
       CAIRN_ASSIGN_OR_RETURN(const auto masters, ParseMasters(context_.master));
       *token.mutable_masters() = {masters.begin(), masters.end()};
     }
     CAIRN_RETURN_IF_ERROR(OpenForSetUp());
+    if (flags_.token.empty()) CAIRN_RETURN_IF_ERROR(NameOwnCluster(token));
     CAIRN_RETURN_IF_ERROR(JoinMachine(changes_, flags_.plan, token));
     DescribeSetUp();
     if (changes_.state().roles().master() && !changes_.state().report().votes())
@@ -119,7 +145,10 @@ class MachineCommand {
   }
 
   void Report(const Status& status) {
-    if (!status.ok()) {
+    if (!status.ok() && Interrupted() && status.code() != StatusCode::kInterrupted) {
+      // Ctrl-C also ends the program that was running, whose failure would mislead.
+      context_.Report({StatusCode::kInterrupted, "interrupted; repeat the command to go on"});
+    } else if (!status.ok()) {
       std::istringstream lines(Describe(status));
       for (std::string line; std::getline(lines, line);) context_.Report({status.code(), line});
     } else if (context_.json) {
@@ -148,6 +177,30 @@ class MachineCommand {
     return CheckRoot().ok() ? OpenAsRoot() : Status::Ok();
   }
 
+  Status NameOwnCluster(proto::JoinToken& token) {
+    CAIRN_RETURN_IF_ERROR(CheckRoot());
+    const proto::MachineState& state = changes_.state();
+    if (state.secret().empty() || changes_.Pending(kEnrolMark))
+      return {StatusCode::kInvalidArgument,
+              "this machine has not joined yet; give a token from `cairn machine invite`"};
+    token.set_cluster_id(state.cluster_id());
+    token.set_authority_fingerprint(state.authority_fingerprint());
+    if (token.masters().empty()) *token.mutable_masters() = state.master_addresses();
+    return Status::Ok();
+  }
+
+  // An earlier run may have been killed before it printed them. Another machine shows that it was not, unless
+  // that one came with adopted metadata.
+  Result<bool> NeedsInvitations() {
+    if (!changes_.steps().empty() || flags_.plan.adopt) return true;
+    proto::SecurityRequest request;
+    request.set_action(proto::SecurityRequest::LIST_MACHINES);
+    const auto& known = changes_.state().master_addresses();
+    const std::vector<std::string> masters(known.begin(), known.end());
+    CAIRN_ASSIGN_OR_RETURN(const auto list, AdminClient(context_, masters).Security(request));
+    return list.machines_size() < 2;
+  }
+
   void NoteMachine() {
     result_["name"] = changes_.state().name();
     result_["roles"] = identity::MachineRoleNames(changes_.state().roles());
@@ -158,6 +211,8 @@ class MachineCommand {
     text_ = fmt::format("{} is {}set up as {}.\n", changes_.state().name(),
                         changes_.steps().empty() ? "already " : "",
                         fmt::join(identity::MachineRoleNames(changes_.state().roles()), ", "));
+    if (changes_.state().roles().master() && !changes_.state().roles().chunkserver())
+      text_ += "It stores no file data; for that, repeat the command with --disk DIR.\n";
   }
 
   Status Invite(const FirstInvitation& invitation) {
@@ -235,8 +290,8 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
       ->add_flag("--adopt", flags->plan.adopt, "Take in the single master whose metadata is already here");
   add("join", &MachineCommand::Join, "Set this machine up as master, chunkserver or client")
       ->add_option("token", flags->token,
-                   "From `cairn machine init` or `invite`; - reads it from standard input")
-      ->required();
+                   "From `cairn machine init` or `invite`; - reads it from standard input. A member needs "
+                   "one only for a new role");
   RegisterMachineRegistryCommands(*machine, context);
   add("leave", &MachineCommand::Leave, "Take this machine out of its cluster, and keep its data")
       ->add_flag("--force", flags->force,

@@ -28,15 +28,17 @@ inline constexpr char kSyncTimer[] = "cairn-sync.timer";
 inline constexpr char kMasterSyncTimer[] = "cairn-sync-master.timer";
 
 // Stored in MachineState.pending: do not change the texts.
-inline constexpr char kEnrolMark[] = "host:enrol";           // the cluster may not know the secret yet
-inline constexpr char kJoinMark[] = "host:join";             // sync must not act yet
-inline constexpr char kOldMasterMark[] = "host:old-master";  // metadata of an earlier enrolment may be here
+inline constexpr char kEnrolMark[] = "host:enrol";            // the cluster may not know the secret yet
+inline constexpr char kJoinMark[] = "host:join";              // sync must not act yet
+inline constexpr char kOldMasterMark[] = "host:old-master";   // metadata of an earlier enrolment may be here
+inline constexpr char kUnfinishedMark[] = "host:unfinished";  // some role may not have been started
 inline constexpr char kUndoMark[] = "host:undo";
 inline constexpr char kRemovedMark[] = "host:removed";  // the cluster has confirmed it
 inline constexpr char kReloadUnitsMark[] = "host:daemon-reload";
 inline constexpr char kReloadDisksMark[] = "host:reload-disks";
 inline constexpr char kRestartChunkserverMark[] = "host:restart-chunkserver";
 inline constexpr char kRestartMasterMark[] = "host:restart-master";
+inline constexpr char kRestartEtcdMark[] = "host:restart-etcd";
 inline constexpr char kRemountMark[] = "host:remount";
 
 // An entry is "FILE KEY". The keys of fstab are mount points, and their values the sources.

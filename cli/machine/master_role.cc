@@ -426,6 +426,26 @@ Result<std::string> AdvanceMasterRole(MachineChanges& changes, const proto::Mach
   return std::string();
 }
 
+Status ForetellMasterSteps(MachineChanges& changes, const proto::MachineView& preview) {
+  const auto tell = [&changes](const std::string& what) {
+    return changes.Step(what, [] { return Status::Ok(); });
+  };
+  int others = 0;
+  for (const proto::MachineRecord& machine : preview.masters()) {
+    if (machine.state() == proto::MachineRecord::MEMBER) {
+      ++others;
+    } else {
+      CAIRN_RETURN_IF_ERROR(tell("take the place of " + machine.name() +
+                                 ", which loses its identities and leaves the cluster"));
+    }
+  }
+  if (preview.replicated())
+    return tell("join etcd and start the master; for a new address, the other masters restart one at a time");
+  if (others < 2) return Status::Ok();
+  return tell("found etcd on three machines, restart the master of " + preview.leader() +
+              ", and start the standbys");
+}
+
 Status UndoMasterRole(MachineChanges& changes) {
   CAIRN_RETURN_IF_ERROR(changes.Disable(kMasterService));
   if (EtcdPhaseOf(changes) == EtcdPhase::kUnused) return Status::Ok();

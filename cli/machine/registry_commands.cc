@@ -107,7 +107,10 @@ Result<proto::SecurityResponse> FetchMachineList(AdminClient& admin) {
 Status RunMachineList(const Context& context, const RegistryArguments&) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
-  CAIRN_ASSIGN_OR_RETURN(const auto response, FetchMachineList(admin));
+  auto list = FetchMachineList(admin);
+  if (list.code() == StatusCode::kNotPermitted)
+    return {list.code(), list.status().message() + "; or run this as root on a master's machine"};
+  CAIRN_ASSIGN_OR_RETURN(const auto response, std::move(list));
   *context.out << (context.json ? JsonText({{"machines", ToJson(response)["machines"]}}) + "\n"
                                 : MachineListText(response));
   return Status::Ok();

@@ -7,10 +7,12 @@
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <sstream>
 
 #include "cli/machine/config_edits.h"
 #include "cli/machine/disks.h"
 #include "cli/machine/layout.h"
+#include "cli/machine/master_role.h"
 #include "cli/machine/network.h"
 #include "common/identity/machine.h"
 
@@ -124,6 +126,7 @@ Status ConfigureDisks(MachineChanges& changes, const MachinePlan& plan, const pr
   CAIRN_ASSIGN_OR_RETURN(const auto adopted, ChunkserverList("adopt", true));
   std::vector<std::string> disks = listed;
   for (const std::string& path : plan.disks) CAIRN_RETURN_IF_ERROR(PrepareDisk(changes, path, disks));
+  if (disks.empty()) disks.assign(state.disks().begin(), state.disks().end());
   if (disks.empty())
     return {StatusCode::kFailedPrecondition,
             "the chunkserver has no disk yet; repeat the command with --disk"};
@@ -153,7 +156,71 @@ Status MakeHeldDirectories(const std::filesystem::path& path) {
   return Status::Ok();
 }
 
+// A single missing line may be an administrator's edit, but no server works without its addresses.
+Result<bool> SettingsAreLost(MachineChanges& changes, const std::string& file) {
+  const bool etcd = file == "etcd.conf";
+  for (const char* key : {etcd ? "ETCD_LISTEN_PEER_URLS" : "listen", etcd ? "ETCD_NAME" : "advertise"}) {
+    if (!changes.state().written().contains(file + " " + key)) return false;
+    CAIRN_ASSIGN_OR_RETURN(const auto value, changes.Configured(file, key));
+    if (value && !IsPackagedValue(file, key, *value)) return false;
+  }
+  return true;
+}
+
+// The inverse of PlainConfigValue.
+std::string RememberedSetting(const proto::MachineState& state, const std::string& file,
+                              const std::string& key) {
+  if (key == "data") return ConfigList({state.disks().begin(), state.disks().end()});
+  const std::string entry = file + " " + key;
+  const std::string& plain = (state.writing().contains(entry) ? state.writing() : state.written()).at(entry);
+  if (file == "etcd.conf" || key == "secure") return plain;
+  if (key != "master" && key != "adopt") return ConfigString(plain);
+  std::vector<std::string> items;
+  std::istringstream list(plain);
+  for (std::string item; std::getline(list, item, ',');) items.push_back(item);
+  return ConfigList(items);
+}
+
+Status RestoreFileIfLost(MachineChanges& changes, const std::string& file, const std::string& restart_mark) {
+  CAIRN_ASSIGN_OR_RETURN(const bool lost, SettingsAreLost(changes, file));
+  if (!lost) return Status::Ok();
+  changes.Warn(kConfigDirectory + file +
+               " has lost its settings; only those that `cairn machine` made come back");
+  std::set<std::string> keys = KeysWrittenBySetUp(changes.state(), file);
+  if (file == kChunkserverConf) keys.insert("data");  // an adopted machine listed its disks by hand
+  ConfigValues values;
+  for (const std::string& key : keys) values.emplace_back(key, RememberedSetting(changes.state(), file, key));
+  return changes.Configure(file, values, restart_mark).status();
+}
+
 }  // namespace
+
+Status CheckMasterSettingsKept(MachineChanges& changes) {
+  CAIRN_ASSIGN_OR_RETURN(const bool lost, SettingsAreLost(changes, kMasterConf));
+  if (!lost) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          "/etc/cairn/master.conf has lost its settings; `cairn machine join` puts them back"};
+}
+
+Status RestoreLostSettings(MachineChanges& changes) {
+  CAIRN_RETURN_IF_ERROR(RestoreFileIfLost(changes, kChunkserverConf, kRestartChunkserverMark));
+  CAIRN_RETURN_IF_ERROR(RestoreFileIfLost(changes, "etcd.conf", kRestartEtcdMark));
+  // The master's settings name these files.
+  CAIRN_RETURN_IF_ERROR(RenewEtcdCertificate(changes));
+  return RestoreFileIfLost(changes, kMasterConf, kRestartMasterMark);
+}
+
+Status StartMasterUnits(MachineChanges& changes, bool also_disabled) {
+  CAIRN_RETURN_IF_ERROR(ReloadUnitsIfPending(changes));
+  for (const auto& [unit, mark] :
+       ConfigValues{{kEtcdService, kRestartEtcdMark}, {kMasterService, kRestartMasterMark}}) {
+    CAIRN_RETURN_IF_ERROR(TellUnitIfPending(changes, "restart", unit, mark));
+    CAIRN_ASSIGN_OR_RETURN(const bool enabled, UnitIsEnabled(unit));
+    if (enabled || also_disabled) CAIRN_RETURN_IF_ERROR(changes.Enable(unit));
+  }
+  const bool single = changes.state().first() && changes.state().etcd_founding().empty();
+  return single ? changes.Enable(kMasterService) : Status::Ok();
+}
 
 Status CreateMachineDirectory(MachineChanges& changes, const std::string& path) {
   CAIRN_ASSIGN_OR_RETURN(const bool exists, PathExists(path));
@@ -175,6 +242,7 @@ Status ConfigureMasterService(MachineChanges& changes, const MachinePlan& plan) 
   CAIRN_ASSIGN_OR_RETURN(const auto backups, changes.Configured(kMasterConf, "backup-dir"));
   if (!plan.backup_directory.empty()) {
     CAIRN_RETURN_IF_ERROR(PrepareBackupDirectory(changes, plan.backup_directory));
+    CAIRN_RETURN_IF_ERROR(changes.Claim(kMasterConf, "backup-dir"));
     values.emplace_back("backup-dir", ConfigString(plan.backup_directory));
   } else if (!backups && !changes.state().written().contains("master.conf backup-dir")) {
     // The package has made it. It is not touched, since it may be a share that hangs.
@@ -203,8 +271,11 @@ Status SetUpChunkserver(MachineChanges& changes, const MachinePlan& plan, const 
   CAIRN_RETURN_IF_ERROR(ConfigureDisks(changes, plan, view));
   ConfigValues values = AddressSettings(plan, identity::kMachineChunkserverPort);
   values.emplace_back("host-name", ConfigString(plan.name));
-  if (!plan.rack.empty()) values.emplace_back("rack", ConfigString(plan.rack));
-  if (!plan.zone.empty()) values.emplace_back("zone", ConfigString(plan.zone));
+  for (const auto& [key, given] : ConfigValues{{"rack", plan.rack}, {"zone", plan.zone}}) {
+    if (given.empty()) continue;
+    CAIRN_RETURN_IF_ERROR(changes.Claim(kChunkserverConf, key));
+    values.emplace_back(key, ConfigString(given));
+  }
   CAIRN_RETURN_IF_ERROR(changes.Configure(kChunkserverConf, values, kRestartChunkserverMark).status());
   CAIRN_RETURN_IF_ERROR(ReloadUnitsIfPending(changes));
   if (changes.Pending(kRestartChunkserverMark)) CAIRN_RETURN_IF_ERROR(changes.Finish(kReloadDisksMark));

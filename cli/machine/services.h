@@ -12,6 +12,12 @@
 
 namespace cairn::cli {
 
+// Fails if master.conf is gone, or is the package's example again, as after a purge.
+Status CheckMasterSettingsKept(MachineChanges& changes);
+// Puts what set-up wrote back into such files, and renews etcd's certificate. Call it before the next three.
+Status RestoreLostSettings(MachineChanges& changes);
+// Units that are not enabled must normally wait for their turn (master_role.h).
+Status StartMasterUnits(MachineChanges& changes, bool also_disabled);
 // Restarts a master that runs with other settings, but starts none.
 Status ConfigureMasterService(MachineChanges& changes, const MachinePlan& plan);
 // `view` tells of the servers to which the disks belong.

@@ -41,17 +41,6 @@ Status CheckUnitLives(const std::string& unit) {
           fmt::format("{0} has stopped; `journalctl -u {0}` says why", unit)};
 }
 
-// Units that are not enabled must wait for their turn (master_role.h).
-Status StartEnabledMasterUnits(MachineChanges& changes) {
-  CAIRN_RETURN_IF_ERROR(RenewEtcdCertificate(changes));
-  for (const char* unit : {kEtcdService, kMasterService}) {
-    CAIRN_ASSIGN_OR_RETURN(const bool enabled, UnitIsEnabled(unit));
-    if (enabled) CAIRN_RETURN_IF_ERROR(changes.Start(unit));
-  }
-  const bool single = changes.state().first() && changes.state().etcd_founding().empty();
-  return single ? changes.Enable(kMasterService) : Status::Ok();
-}
-
 // After a restore or --leave-etcd, the store is a single master's while the settings still name etcd.
 Status DropEtcdOfSingleStore(MachineChanges& changes) {
   constexpr int64_t kOpenStoreMs = 120'000;
@@ -112,11 +101,14 @@ class MachineSetUp {
   Status Join(const proto::JoinToken& token) {
     token_ = token;
     const Status reached = FindStanding();
+    if (token_.secret().empty() && standing_ != Standing::kMember)
+      return {StatusCode::kFailedPrecondition,
+              "this machine is no longer in its cluster; give a token from `cairn machine invite`"};
     CompletePlan();
     checks_.OfThisMachine();
     checks_.OfDiskOwners(token_.cluster_id());
     const bool suits = CheckToken();
-    if (checks_.Note(WakeOwnMaster(reached)) && !token_.machine_roles().empty()) Preview(suits);
+    if (checks_.Note(WakeOwnMaster(reached)) && (suits || !token_.machine_roles().empty())) Preview(suits);
     CAIRN_RETURN_IF_ERROR(checks_.Verdict());
     if (standing_ == Standing::kRemoved) {
       if (!changes_.Pending(kUndoMark)) CAIRN_RETURN_IF_ERROR(changes_.Begin(kRemovedMark));
@@ -210,7 +202,8 @@ class MachineSetUp {
   Status WakeOwnMaster(const Status& reached) {
     if (!ClusterIsAway(reached) || !state_.roles().master() || !checks_.Verdict().ok() || changes_.dry_run())
       return reached;
-    CAIRN_RETURN_IF_ERROR(StartEnabledMasterUnits(changes_));
+    CAIRN_RETURN_IF_ERROR(RestoreLostSettings(changes_));
+    CAIRN_RETURN_IF_ERROR(StartMasterUnits(changes_, /*also_disabled=*/state_.report().votes()));
     held_.Clear();
     return FindStanding(Patience::kUntilTimeout);
   }
@@ -242,16 +235,18 @@ class MachineSetUp {
     if (plan_.roles.client() && !held_.client() && !TokenAllows(proto::ROLE_HOST))
       lacking.emplace_back("client (--mount)");
     const auto wanted = identity::MachineRoleNames(plan_.roles);
-    if (token_.machine_roles().empty()) {
+    if (token_.machine_roles().empty() && !token_.secret().empty()) {
       checks_.Refuse("this token is for `cairn join`; get one from `cairn machine invite`");
     } else if (wanted.empty()) {
       checks_.Refuse(TokenAllows(proto::ROLE_CHUNKSERVER)
                          ? "this machine would have no role; give --disk DIR or --mount DIR"
                          : "this machine would have no role; give --mount DIR");
     } else if (!lacking.empty()) {
-      checks_.Refuse(
-          fmt::format("the token does not allow the role {}; get one from `cairn machine invite --role {}`",
-                      fmt::join(lacking, " or "), fmt::join(wanted, ",")));
+      checks_.Refuse(fmt::format(
+          "{} the role {}; get one from `cairn machine invite --role {}`{}",
+          token_.secret().empty() ? "a token is needed for" : "the token does not allow",
+          fmt::join(lacking, " or "), fmt::join(wanted, ","),
+          standing_ == Standing::kMember ? "" : ", with --replace NAME if this machine replaces one"));
     } else {
       return true;
     }
@@ -316,7 +311,8 @@ class MachineSetUp {
       checks_.Refuse("an earlier command was interrupted; run `cairn machine leave` first");
     } else if (!state_.secret().empty() && !state_.first() && !plan_.adopt) {
       checks_.Refuse(
-          "this machine has another installation: it has joined a cluster; run `cairn machine leave` first");
+          "this machine has joined a cluster; to add a disk or repair it, run `cairn machine join` without a "
+          "token; to found another cluster, run `cairn machine leave` first");
     } else if (is_enrolled() && (plan_.name != state_.name() || plan_.host != state_.host())) {
       checks_.Refuse(fmt::format("this machine is {} at {}; to change that, run `cairn machine leave` first",
                                  state_.name(), state_.host()));
@@ -357,8 +353,9 @@ class MachineSetUp {
     token_.add_masters(OwnMaster());
     if (state_.master_addresses().empty()) state_.add_master_addresses(OwnMaster());
     CAIRN_RETURN_IF_ERROR(DropEtcdOfSingleStore(changes_));
+    CAIRN_RETURN_IF_ERROR(RestoreLostSettings(changes_));
     CAIRN_RETURN_IF_ERROR(ConfigureMasterService(changes_, plan_));
-    CAIRN_RETURN_IF_ERROR(StartEnabledMasterUnits(changes_));
+    CAIRN_RETURN_IF_ERROR(StartMasterUnits(changes_, /*also_disabled=*/false));
     return changes_.Enable(kMasterService);
   }
 
@@ -416,6 +413,7 @@ class MachineSetUp {
     }
     state_.set_host(plan_.host);
     *state_.mutable_roles() = plan_.roles;
+    if (!changes_.Pending(kUnfinishedMark)) state_.add_pending(kUnfinishedMark);
     return changes_.Finish(kEnrolMark);
   }
 
@@ -426,15 +424,13 @@ class MachineSetUp {
       CAIRN_RETURN_IF_ERROR(RetireMasterData(changes_));
       CAIRN_RETURN_IF_ERROR(changes_.Finish(kOldMasterMark));
     }
+    CAIRN_RETURN_IF_ERROR(RestoreLostSettings(changes_));
     CAIRN_RETURN_IF_ERROR(FetchMachineIdentities(changes_));
     CAIRN_RETURN_IF_ERROR(WriteMasterAddresses(changes_));
     if (master) {
       CAIRN_RETURN_IF_ERROR(changes_.RemoveFile(kFormerMasterFile).status());
       CAIRN_RETURN_IF_ERROR(ConfigureMasterService(changes_, plan_));
-      CAIRN_RETURN_IF_ERROR(StartEnabledMasterUnits(changes_));
-      for (const char* unit : {kEtcdService, kMasterService}) {
-        if (state_.report().votes() && view_.replicated()) CAIRN_RETURN_IF_ERROR(changes_.Enable(unit));
-      }
+      CAIRN_RETURN_IF_ERROR(StartMasterUnits(changes_, state_.report().votes() && view_.replicated()));
     } else {
       state_.mutable_report()->set_set_up(true);
     }
@@ -449,6 +445,9 @@ class MachineSetUp {
   Status EnrolAndStart() {
     CAIRN_RETURN_IF_ERROR(Enrol());
     CAIRN_RETURN_IF_ERROR(StartRoles());
+    CAIRN_RETURN_IF_ERROR(changes_.Finish(kUnfinishedMark));
+    if (changes_.dry_run() && plan_.roles.master() && !held_.master())
+      return ForetellMasterSteps(changes_, view_);
     if (changes_.dry_run())
       return standing_ == Standing::kMember && !adds_roles() ? SettleMachine(changes_) : Status::Ok();
     CAIRN_RETURN_IF_ERROR(SettleMachine(changes_));

@@ -12,6 +12,7 @@ namespace cairn::cli {
 
 // `flags` has no roles yet. An error's message may have several lines.
 Status InitMachine(const Context& context, MachineChanges& changes, const MachinePlan& flags);
+// For a member, a token without secret and roles will do.
 Status JoinMachine(MachineChanges& changes, const MachinePlan& flags, const proto::JoinToken& token);
 
 }  // namespace cairn::cli

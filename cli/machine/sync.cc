@@ -39,7 +39,13 @@ Result<std::string> AdvanceAndReport(MachineChanges& changes, const proto::Machi
   const Status programs = report.set_up() || view.self().state() != proto::MachineRecord::MEMBER
                               ? Status::Ok()
                               : CheckEtcdPrograms();
-  if (!programs.ok()) {
+  const Status settings = view.self().state() == proto::MachineRecord::MEMBER && !changes.by_command()
+                              ? CheckMasterSettingsKept(changes)
+                              : Status::Ok();
+  if (!settings.ok()) {
+    report.set_problem(settings.message());
+    awaited = settings;
+  } else if (!programs.ok()) {
     report.set_problem(programs.message());
   } else if (!report.set_up() && !changes.dry_run()) {
     report.set_set_up(true);

@@ -2,8 +2,8 @@
 
 import shutil
 
-from setting_up import (DISK, INIT, ask, await_settled, each_unit, footprint, invite, require_failover,
-                        require_files, require_refusal, set_up_cluster)
+from setting_up import (DAEMONS, DISK, INIT, TIMERS, ask, await_settled, each_unit, footprint, invite,
+                        require_failover, require_files, require_refusal, set_up_cluster)
 
 MASTER = "runuser -u cairn -- cairn-master --data /var/lib/cairn/master"
 SERVER = "--role master,chunkserver"
@@ -66,6 +66,63 @@ def test_a_machine_that_a_restore_forgot_joins_again(story):
     m2.run(invite(m1, "--role master,client") + "; stat /mnt/cairn/kept")
     m2.run("cairn machine leave")
     assert m2.run("find /var/lib/cairn -name 'cluster-key*' ! -name '*.id*'") == ""
+
+
+def settings(machine):
+    return sorted(machine.run("grep '^[^#]' /etc/cairn/*.conf").splitlines())
+
+
+def purge(fleet, machine):
+    machine.run(f"""for unit in {TIMERS} {DAEMONS}; do systemctl disable --now $unit; done
+        systemctl stop cairn-sync.service; rm /etc/cairn/*.conf""")
+    fleet.install(machine, "server")
+
+
+def test_a_purged_single_master_gets_its_settings_back(fleet):
+    m1 = fleet.server("m1", disks=2)
+    m1.run(f"{INIT} /srv/cairn/disk2 --rack r1 --backup-dir /srv/backups")
+    before = settings(m1)
+    purge(fleet, m1)
+    m1.run("rm /etc/cairn/chunkserver.conf; cairn machine init --timeout 60s")
+    assert settings(m1) == before and servers_up(m1) == {"m1": (1, 2)}
+
+
+def test_purged_masters_get_their_settings_and_their_quorum_back(fleet):
+    m1, m2, m3, _ = set_up_cluster(fleet)
+    before = settings(m2), settings(m3)
+    purge(fleet, m2)
+    m2.wait("cairn machine sync 2>&1 | grep 'lost its settings'")
+    purge(fleet, m3)
+    for server in (m2, m3):
+        server.run("cairn machine join")
+    assert (settings(m2), settings(m3)) == before
+    await_settled(m1, m2, m3)
+
+
+def test_an_interrupted_join_is_reported_and_needs_no_token_to_go_on(fleet):
+    m1, m2, m3 = map(fleet.server, ("m1", "m2", "m3"))
+    m1.run(INIT)
+    token = ask(m1, "machine init")["join"]["master"]["token"]
+    require_refusal(m2, "cairn machine join", "token")
+    m2.write("/root/systemctl", """#!/bin/sh
+        case "$*" in enable*chunkserver*) kill -INT $PPID; exit 1; esac
+        PATH=${PATH#*:} exec systemctl "$@"
+        """)
+    m2.run("chmod +x /root/systemctl")
+    interrupted = m2.attempt(f"PATH=/root:$PATH cairn machine join --disk {DISK} {token}")
+    assert "repeat the command" in interrupted.stderr
+    m1.wait("cairn machine list | grep unfinished")
+    m2.run("""echo 'rack = "edited"' >> /etc/cairn/chunkserver.conf; mkdir /srv/cairn/disk2
+        cairn machine join '' --disk /srv/cairn/disk2 --rack r8; grep r8 /etc/cairn/chunkserver.conf""")
+    assert "unfinished" not in m1.run("cairn machine list") and servers_up(m1)["m2"] == (2, 2)
+    require_refusal(m2, "cairn machine join --mount /mnt/a", "a token is needed")
+    assert "firewalls" not in m2.attempt("cairn doctor").stdout
+    assert "would found etcd" in m3.run(f"cairn machine join {token} --dry-run")
+    assert "would take the place of m2" in m3.run(invite(m1, "--replace m2") + " --dry-run")
+    m1.run("cairn machine sync")
+    tokens = {each["id"] for each in ask(m1, "token list")["tokens"]}
+    assert ask(m1, "machine init")["join"]["master"] == {"token": "", "command": ""}
+    assert {each["id"] for each in ask(m1, "token list")["tokens"]} == tokens
 
 
 def test_failover_returns_after_a_new_authority(fleet):
