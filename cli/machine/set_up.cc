@@ -8,6 +8,7 @@
 #include "cli/machine/checks.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/credentials.h"
+#include "cli/machine/disks.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
 #include "cli/machine/mounts.h"
@@ -23,6 +24,9 @@
 
 namespace cairn::cli {
 namespace {
+
+// Reserved for documentation (RFC 3849). It is never dialled.
+constexpr char kNoMachinesAddress[] = "2001:db8::ca12";
 
 // What the token's cluster says of this machine.
 enum class Standing : uint8_t { kNew, kMember, kForgotten, kRemoved };
@@ -260,7 +264,10 @@ class MachineSetUp {
     request.set_name(plan_.name);
     request.set_host(plan_.host);
     *request.mutable_roles() = plan_.roles;
-    for (const uint32_t server : ServersOfDisks(plan_.disks)) request.add_servers(server);
+    for (const std::string& path : plan_.disks) {
+      if (const auto disk = InspectDisk(path); disk.ok() && disk->cluster == token_.cluster_id())
+        request.add_servers(disk->server);
+    }
     return request;
   }
 
@@ -268,7 +275,7 @@ class MachineSetUp {
     // What is known to be wrong is replaced, so that the leader still tells what else is.
     proto::MachineRequest request = Application(proto::MachineRequest::PREVIEW);
     if (!identity::CheckMachineName(plan_.name).ok()) request.set_name("name.invalid");
-    if (!identity::CheckMachineHost(plan_.host).ok()) request.set_host("address.invalid");
+    if (!identity::CheckMachineHost(plan_.host).ok()) request.set_host(kNoMachinesAddress);
     if (!token_suits) {
       request.mutable_roles()->set_master(TokenAllows(proto::ROLE_MASTER));
       request.mutable_roles()->set_chunkserver(TokenAllows(proto::ROLE_CHUNKSERVER));
@@ -277,7 +284,7 @@ class MachineSetUp {
     auto view = AskClusterPatiently(changes_, Applicant(), request, Patience::kOneFailover);
     if (!checks_.Note(view.status()) && view.code() == StatusCode::kAlreadyExists) {
       request.set_name("name.invalid");
-      request.set_host("address.invalid");
+      request.set_host(kNoMachinesAddress);
       view = AskCluster(Applicant(), request);
     }
     if (!view.ok()) return;

@@ -180,8 +180,10 @@ Status UndoMachine(MachineChanges& changes) {
                                          FileAccess::kPublic)
                               .status());
     // While old metadata is here, the key may be another cluster's.
-    if (changes.Pending(kRemovedMark) && !changes.Pending(kOldMasterMark))
+    if (changes.Pending(kRemovedMark) && !changes.Pending(kOldMasterMark)) {
+      CAIRN_RETURN_IF_ERROR(changes.RemoveFile(std::string(kMasterDirectory) + "/admin-token").status());
       CAIRN_RETURN_IF_ERROR(RemoveClusterKey(changes));
+    }
   }
   CAIRN_RETURN_IF_ERROR(RetireMachineIdentities(changes));
   CAIRN_RETURN_IF_ERROR(changes.Unconfigure(kClientConf, "").status());

@@ -47,7 +47,7 @@ def test_the_leaders_machine_leaves_and_keeps_its_data(story):
     require_undone(leader)
     assert leader.run(listing) == chunks
     leader.run("ls /var/lib/cairn/master/meta/CURRENT /var/lib/cairn-etcd/member/wal/*.wal")
-    assert leader.run("find /var/lib/cairn -name cluster-key") == ""
+    assert leader.run("find /var/lib/cairn -name cluster-key -o -name admin-token") == ""
     eventually(lambda: require_failover(*servers))
     servers[0].wait("cairn status | grep -E 'cannot lose a member|voting members'")
     require_files(c1)
