@@ -147,7 +147,7 @@ Status ConfigureDisks(MachineChanges& changes, const MachinePlan& plan, const pr
 }
 
 Status MakeHeldDirectories(const std::filesystem::path& path) {
-  const Status present = HeldDirectory::Open(path).status();
+  Status present = HeldDirectory::Open(path).status();
   if (present.code() != StatusCode::kNotFound) return present;
   CAIRN_RETURN_IF_ERROR(MakeHeldDirectories(path.parent_path()));
   CAIRN_ASSIGN_OR_RETURN(const auto parent, HeldDirectory::Open(path.parent_path()));
