@@ -350,6 +350,18 @@ class Tour:
                         "security rotate-keys", "security relax", "security enforce"):
             self.run(command)
 
+    def machines(self):
+        self.run("machine invite")
+        self.run("machine invite", "--replace", NAME, codes=(1,))
+        self.run("machine list")
+        self.run("machine remove", NAME, codes=(1,))
+        # Dry runs, because these would change the machine on which the tests run.
+        self.run("machine init", "--dry-run", "--disk", NAME, codes=(2,))
+        token = self.query("machine", "invite")["token"]
+        self.run("machine join", token, "--dry-run", "--name", NAME, codes=(1, 2))
+        for command in ("machine sync", "machine leave"):
+            self.run(command, "--dry-run", codes=(0, 3))
+
     def recovery(self):
         self.run("quarantine list")
         self.run("quarantine export", "1", f"{NAME}.chunk", shows=f"{NAME}.chunk")
@@ -385,6 +397,7 @@ class Tour:
             lines.append([*command.split(), *(operands or [wrong])])
             if command != "up":  # it would store the values
                 lines += [[*command.split(), *operands, option, wrong] for option in value_options(page)]
+        lines = [[*line, "--dry-run"] if line[0] == "machine" else line for line in lines]
         lines = lines[::int(os.environ.get("CAIRN_NAMES_STRIDE", 1))]
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lambda line: on_terminal("cairn", "--dir", self.directory, *line), lines))
@@ -419,7 +432,7 @@ class NamesTest(unittest.TestCase):
         self.addCleanup(through_pipe, "cairn", "--dir", tour.directory, "down", "--force")
         for step in (tour.start, tour.files, tour.policies, tour.trash, tour.web, tour.insight,
                      tour.sessions, tour.streams, tour.programs, tour.rebalance, tour.security,
-                     tour.servers, tour.recovery):
+                     tour.machines, tour.servers, tour.recovery):
             step()
         if not as_json:
             tour.wrong_arguments()
