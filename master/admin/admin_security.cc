@@ -266,7 +266,8 @@ Result<std::string> SecurityAdmin::InviteMachine(const Request& request, Respons
 Result<std::string> SecurityAdmin::RemoveMachine(const Request& request, Response* response) {
   const proto::MasterGroupStatus group = group_();
   CAIRN_ASSIGN_OR_RETURN(const proto::MachineRecord machine, deps_.machines.Named(request.name()));
-  CAIRN_RETURN_IF_ERROR(deps_.removal.Check(machine, group, request.force(), response->mutable_warnings()));
+  CAIRN_RETURN_IF_ERROR(deps_.removal.Check(machine, group, request.force()));
+  deps_.removal.AddAdvice(machine, response->mutable_warnings());
   if (IsMemberMachine(machine)) {
     response->add_machines()->set_name(machine.name());
     if (request.dry_run()) return "machine " + machine.name() + " would be removed";

@@ -340,7 +340,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   AddFeedStatus(deps_.meta, deps_.time.TimeNow().seconds(), response);
   AddConsumerStatus(deps_.meta, response);
   if (master_group_) AddMasterGroup(group, response);
-  AddMachineFindings(deps_.machines, group, response);  // amends the group's advice
+  AddMachineFindings(deps_.machines, group, response);
 }
 
 proto::Event ToProto(const NumberedEvent& event) {

@@ -22,7 +22,9 @@ void JudgeMaster(const proto::MasterStatus& master, proto::MasterGroupStatus* gr
   const std::string who = fmt::format("master {} ({})", master.name(), master.address());
   if (master.role() == "down") {
     group->add_reasons(
-        fmt::format("{} is down: start it, or run `cairn master remove {}`", who, master.name()));
+        fmt::format("{} is down: start it. If it is gone for good, run `cairn machine invite --replace "
+                    "MACHINE`, or `cairn master remove {}` if `cairn machine` did not set it up",
+                    who, master.name()));
   } else if (master.role() == "blocked") {
     group->add_reasons(WithCause(who + " cannot follow the log", master.detail()));
   } else if (master.role() == "seeding") {

@@ -122,16 +122,6 @@ Result<proto::TokenRecord> TokenOfApplicant(const MachineEnrolment::Deps& deps,
   return MachineTokenRefused(deps.meta, "was used already", token->machine());
 }
 
-// MachineRemoval::AddAdvice does not know that the disks come back with this very request.
-void DropAdviceOnBroughtServers(const proto::MachineRequest& request, MachineWarnings* warnings) {
-  for (const uint32_t server : request.servers()) {
-    const std::string start = fmt::format("chunkserver {} of ", ToString(ServerId(server)));
-    const auto advice =
-        std::ranges::find_if(*warnings, [&](const std::string& text) { return text.starts_with(start); });
-    if (advice != warnings->end()) warnings->erase(advice);
-  }
-}
-
 }  // namespace
 
 Result<proto::TokenRecord> MachineEnrolment::PlanInvitation(const proto::SecurityRequest& request,
@@ -149,7 +139,8 @@ Result<proto::TokenRecord> MachineEnrolment::PlanInvitation(const proto::Securit
       return Status(StatusCode::kInvalidArgument,
                     "a token with --replace is for one machine: leave out --uses");
     CAIRN_ASSIGN_OR_RETURN(replaced, deps_.machines.Named(request.machine().replaces()));
-    CAIRN_RETURN_IF_ERROR(deps_.removal.Check(replaced, group, /*force=*/false, warnings));
+    CAIRN_RETURN_IF_ERROR(deps_.removal.Check(replaced, group, /*force=*/false));
+    deps_.removal.AddAdvice(replaced, warnings);
     if (!HasMachineRole(roles)) roles = replaced.roles();
   }
   if (!HasMachineRole(roles))
@@ -212,7 +203,6 @@ void MachineEnrolment::PlanTakeover(Plan* plan, MachineWarnings* warnings) const
         other.first() && !other.report().votes() && deps_.removal.CheckServers(other).ok();
     if (was_single || !MachineClash(plan->machine, other).empty()) {
       plan->replaced.insert(id);
-      deps_.removal.AddAdvice(other, warnings);
     } else {
       warnings->Add(fmt::format(
           "{0} is also on record as a master's machine: if it is gone, run `cairn machine remove {0}`",
@@ -242,7 +232,7 @@ Status MachineEnrolment::PlanWithToken(const proto::TokenRecord& token, const pr
   if (grant.replaces() == plan->machine.id())
     return {StatusCode::kFailedPrecondition, "the token replaces this very machine: use it on the new one"};
   if (const proto::MachineRecord* replaced = deps_.machines.Find(grant.replaces())) {
-    CAIRN_RETURN_IF_ERROR(deps_.removal.Check(*replaced, group, /*force=*/false, warnings));
+    CAIRN_RETURN_IF_ERROR(deps_.removal.Check(*replaced, group, /*force=*/false));
     plan->replaced.insert(replaced->id());
     if (IsMemberMachine(*replaced))
       warnings->Add("this join removes the former machine " + replaced->name() +
@@ -325,7 +315,8 @@ Result<MachineEnrolment::Plan> MachineEnrolment::Enrol(const proto::MachineReque
   CAIRN_ASSIGN_OR_RETURN(Plan plan, MakePlan(request, group, warnings));
   proto::MachineRecord& machine = plan.machine;
   CAIRN_RETURN_IF_ERROR(deps_.tokens.CheckRoom(identity::IdentityRolesOf(machine.roles()).size()));
-  DropAdviceOnBroughtServers(request, warnings);
+  for (const std::string& id : plan.replaced)
+    deps_.removal.AddAdvice(deps_.machines.all().at(id), warnings, request.servers());
   if (request.action() == proto::MachineRequest::PREVIEW) return plan;
 
   if (plan.token) {

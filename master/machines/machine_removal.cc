@@ -32,13 +32,11 @@ std::vector<const ServerInfo*> ServersOnMachine(const ServerRegistry& servers,
 }
 
 Status MachineRemoval::Check(const proto::MachineRecord& machine, const proto::MasterGroupStatus& group,
-                             bool force, MachineWarnings* warnings) const {
+                             bool force) const {
   if (!IsMemberMachine(machine)) return Status::Ok();
   if (machine.roles().master())
     CAIRN_RETURN_IF_ERROR(CheckMasterCanGo(machine, deps_.machines.Masters(), group));
-  if (!force) CAIRN_RETURN_IF_ERROR(CheckServers(machine));
-  AddAdvice(machine, warnings);
-  return Status::Ok();
+  return force ? Status::Ok() : CheckServers(machine);
 }
 
 Status MachineRemoval::CheckServers(const proto::MachineRecord& machine) const {
@@ -55,8 +53,11 @@ Status MachineRemoval::CheckServers(const proto::MachineRecord& machine) const {
   return Status::Ok();
 }
 
-void MachineRemoval::AddAdvice(const proto::MachineRecord& machine, MachineWarnings* warnings) const {
+void MachineRemoval::AddAdvice(const proto::MachineRecord& machine, MachineWarnings* warnings,
+                               const google::protobuf::RepeatedField<uint32_t>& returning_servers) const {
+  if (!IsMemberMachine(machine)) return;
   for (const ServerInfo* server : ServersOnMachine(deps_.servers, machine)) {
+    if (std::ranges::count(returning_servers, server->id.value()) != 0) continue;
     if (server->mode == proto::SERVER_DRAINING && ChunkCursor(server->id).NextPage(deps_.meta, 1).empty()) {
       warnings->Add(fmt::format(
           "chunkserver {0} of {1} is drained, but counts as down until you run `cairn server remove {0}`",

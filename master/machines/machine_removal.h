@@ -38,12 +38,13 @@ class MachineRemoval {
 
   explicit MachineRemoval(const Deps& deps) : deps_(deps) {}
 
-  // `force` skips CheckServers. Adds what is left for the administrator to do.
-  Status Check(const proto::MachineRecord& machine, const proto::MasterGroupStatus& group, bool force,
-               MachineWarnings* warnings) const;
+  // `force` skips CheckServers.
+  Status Check(const proto::MachineRecord& machine, const proto::MasterGroupStatus& group, bool force) const;
   // Refuses to cut off a running chunkserver that holds replicas.
   Status CheckServers(const proto::MachineRecord& machine) const;
-  void AddAdvice(const proto::MachineRecord& machine, MachineWarnings* warnings) const;
+  // What is left for the administrator to do. The disks of `returning_servers` are on the replacement.
+  void AddAdvice(const proto::MachineRecord& machine, MachineWarnings* warnings,
+                 const google::protobuf::RepeatedField<uint32_t>& returning_servers = {}) const;
 
   // Each does nothing to a machine that is past its step.
   void Begin(const std::string& id, const proto::MasterGroupStatus& group, const std::string& by);

@@ -86,7 +86,8 @@ Status MachineRequests::Act(const proto::MachineRecord& self, const proto::Machi
       return Status::Ok();
     case Request::PREVIEW_LEAVE:
     case Request::LEAVE:
-      CAIRN_RETURN_IF_ERROR(deps_.removal.Check(self, group, request.force(), warnings));
+      CAIRN_RETURN_IF_ERROR(deps_.removal.Check(self, group, request.force()));
+      deps_.removal.AddAdvice(self, warnings);
       if (request.action() == Request::LEAVE) deps_.removal.Begin(self.id(), group, self.name());
       return Status::Ok();
     case Request::FOUND_ETCD:

@@ -39,19 +39,6 @@ bool AwaitsItsChunkserver(const ServerRegistry& servers, const proto::MachineRec
                               [&](const auto& each) { return each.second.address == address; });
 }
 
-// Masters judge their group without the registry. Their advice would leave the machine and its etcd member.
-void AdviseReplacingMachine(const proto::MachineRecord& machine, const proto::MasterGroupStatus& group,
-                            MachineWarnings* reasons) {
-  for (const proto::MasterStatus& master : group.masters()) {
-    if (!IsMemberMachine(machine) || !IsMasterOn(machine, master)) continue;
-    const std::string by_hand = "`cairn master remove " + master.name() + "`";
-    for (std::string& reason : *reasons) {
-      if (const size_t at = reason.find(by_hand); at != std::string::npos)
-        reason.replace(at, by_hand.size(), "`cairn machine invite --replace " + machine.name() + "`");
-    }
-  }
-}
-
 const char* MachineStateName(const MachineRegistry& machines, const ServerRegistry& servers,
                              const proto::MachineRecord& machine, const proto::MasterGroupStatus& group) {
   if (!IsMemberMachine(machine)) return "leaving";
@@ -96,11 +83,6 @@ void ListMachines(const MachineRegistry& machines, const ServerRegistry& servers
 
 void AddMachineFindings(const MachineRegistry& machines, const proto::MasterGroupStatus& group,
                         proto::StatusResponse* status) {
-  for (const proto::MachineRecord& machine : machines.Masters()) {
-    AdviseReplacingMachine(machine, group, status->mutable_reasons());
-    if (status->has_master_group())
-      AdviseReplacingMachine(machine, group, status->mutable_master_group()->mutable_reasons());
-  }
   size_t servers = 0;
   size_t clients = 0;
   for (const auto& [id, machine] : machines.all()) {

@@ -1,6 +1,7 @@
 // A coverage-guided fuzzer (libFuzzer) of the control plane: an input is a conversation of a client, a chunkserver and an administrator with
 // a new master. Their messages are bytes for the parser of Protocol Buffers, or are composed field by field (composer.h), with lists and
 // texts beyond every limit. Afterwards others are still served and the metadata is consistent. scripts/fuzz builds and runs it.
+#include "tests/fuzz/hostile_machines.h"
 #include "tests/master/hostile_peers.h"
 
 namespace cairn::fuzz {
@@ -16,6 +17,10 @@ std::optional<Message> ParseSome(Composer& input) {
 
 void Converse(std::span<const uint8_t> bytes) {
   Composer input(bytes);
+  if (!bytes.empty() && bytes.back() == 'M') {
+    for (HostileMachines machines(&input); !input.used_up();) machines.Talk();
+    return;
+  }
   master::HostilePeers peers(&input);
   while (!input.used_up()) {
     switch (input.Below(10)) {

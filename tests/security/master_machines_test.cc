@@ -11,6 +11,8 @@
 #include "master/leader/components.h"
 #include "master/machines/machine_status.h"
 #include "master/store/feature_level.h"
+#include "tests/fuzz/hostile_machines.h"
+#include "tests/fuzz/mutator.h"
 #include "tests/master/fakes.h"
 
 namespace cairn::master {
@@ -223,9 +225,9 @@ TEST_F(MasterMachines, ADeadMastersMachineIsDownAndToBeReplaced) {
   AddMaster("by-hand", "down");
   EXPECT_EQ(ListedStates(), "ready down ready ");
   const std::string status = Findings().SerializeAsString();
-  EXPECT_NE(status.find("machine invite --replace m2"), std::string::npos);
-  EXPECT_EQ(status.find("master remove m2"), std::string::npos);
+  EXPECT_NE(status.find("machine invite --replace"), std::string::npos);
   EXPECT_NE(status.find("master remove by-hand"), std::string::npos);
+  EXPECT_NE(group_.reasons(0).find("machine invite --replace"), std::string::npos) << "`cairn master list`";
 }
 
 TEST_F(MasterMachines, ASilentMachineIsDownUnlessADaemonRuns) {
@@ -242,6 +244,17 @@ TEST_F(MasterMachines, SilenceIsAWarning) {
   EXPECT_EQ(CountMachineWarnings(Findings()), 1U);
   ASSERT_TRUE(Report("m1").ok());
   EXPECT_EQ(CountMachineWarnings(Findings()), 0U);
+}
+
+TEST(MachineFuzz, SenselessRequestsKeepTheRegistrysRules) {
+  fuzz::Composer composer(fuzz::Seed());
+  size_t enrolled = 0;
+  for (uint64_t round = fuzz::Rounds(20); round > 0 && !HasFailure(); --round) {
+    fuzz::HostileMachines machines(&composer);
+    for (int i = 0; i < 200; ++i) machines.Talk();
+    enrolled += machines.enrolled();
+  }
+  EXPECT_GT(enrolled, 2 * fuzz::Rounds(20)) << "nearly all requests are refused at once";
 }
 
 }  // namespace
