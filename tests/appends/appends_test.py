@@ -7,7 +7,6 @@ Usage: appends_test.py BINARY_DIRECTORY [unittest arguments]. CAIRN_LONG_TESTS=1
 import ctypes
 import errno
 import fcntl
-import json
 import mmap
 import multiprocessing
 import os
@@ -15,26 +14,19 @@ import platform
 import re
 import signal
 import struct
-import subprocess
 import sys
-import tempfile
 import unittest
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import Cluster, enter_namespaces, require, wait_until  # noqa: E402
+from harness import (MIB, Cluster, enter_namespaces, find_binaries, mount_statistic, require,
+                     scratch_directory, wait_until)
 
-MIB = 1 << 20
 RWF_NOAPPEND = 0x20
 TURNS = 40 if os.environ.get("CAIRN_LONG_TESTS") == "1" else 6
 Append = Callable[[int, bytes], int]
-
-
-def statistic(mount: Path, name: str) -> int:
-    return int(json.loads(os.getxattr(mount, "user.cairn.stats"))[name])
 
 
 def in_segments(fd: int, record: bytes) -> int:
@@ -220,7 +212,7 @@ class AppendsTest(unittest.TestCase):
     @contextmanager
     def stalled_append(self, expected_result: int) -> Iterator[None]:
         """Appends 1 MiB and a page. The page is mapped from a third mount, which is stopped meanwhile."""
-        source = self.cluster.directory / "mnt" / f"{self.name}.source"
+        source = self.cluster.scratch / "mnt" / f"{self.name}.source"
         (self.mounts[1] / source.name).write_bytes(b"a" * 4096)
         head = mmap.mmap(-1, MIB)
         head.write(b"a" * MIB)
@@ -233,19 +225,16 @@ class AppendsTest(unittest.TestCase):
             step.wait()
             self.assertEqual(os.writev(fd, [head, tail]), expected_result)
 
-        before = statistic(self.mounts[0], "bytes_written")
+        before = mount_statistic(self.mounts[0], "bytes_written")
         writer = self.start(work)
         step.wait()
         third = self.cluster.pid("mount")
-        os.kill(third, signal.SIGSTOP)
-        try:
+        with self.cluster.paused(third):
             threads = list(Path(f"/proc/{third}/task").glob("*/status"))
             self.assertTrue(wait_until(lambda: all("(stopped)" in thread.read_text() for thread in threads)))
             step.wait()
-            self.assertTrue(wait_until(lambda: statistic(self.mounts[0], "bytes_written") > before))
+            self.assertTrue(wait_until(lambda: mount_statistic(self.mounts[0], "bytes_written") > before))
             yield
-        finally:
-            os.kill(third, signal.SIGCONT)
         self.finish(writer)
 
     def runs(self) -> list[tuple[bytes, int]]:
@@ -254,9 +243,9 @@ class AppendsTest(unittest.TestCase):
     def test_recall_waits_for_a_page_fault_inside_the_call(self) -> None:
         other = self.open(self.second, os.O_APPEND)
         with self.stalled_append(MIB + 4096):
-            recalls = statistic(self.mounts[0], "lease_recalls")
+            recalls = mount_statistic(self.mounts[0], "lease_recalls")
             rival = self.start(os.write, other, b"b")
-            self.assertTrue(wait_until(lambda: statistic(self.mounts[0], "lease_recalls") > recalls))
+            self.assertTrue(wait_until(lambda: mount_statistic(self.mounts[0], "lease_recalls") > recalls))
         self.finish(rival)
         self.assertEqual(self.runs(), [(b"a", MIB + 4096), (b"b", 1)])
 
@@ -268,27 +257,16 @@ class AppendsTest(unittest.TestCase):
         self.assertGreater(self.stalls(), self.earlier_stalls)
 
 
-def main() -> int:
+def main() -> None:
     if len(sys.argv) < 2:
         sys.exit(__doc__)
     enter_namespaces()
-    binaries = Path(os.environ.get("CAIRN_BIN_DIR", sys.argv[1])).resolve()
-    with tempfile.TemporaryDirectory(prefix="cairn-appends-") as directory:
-        cluster = AppendsTest.cluster = Cluster(Path(directory), binaries)
-        AppendsTest.mounts = []
-        try:
-            cluster.cairn("up", "--mount", cluster.directory / "mnt")
-            for name in ("first", "second"):
-                AppendsTest.mounts.append(cluster.mount(name))
-            result = unittest.main(argv=[sys.argv[0], *sys.argv[2:]], exit=False, verbosity=2).result
-            if not result.wasSuccessful():
-                print(cluster.log_tails())
-            return not result.wasSuccessful()
-        finally:
-            for mount in AppendsTest.mounts:
-                subprocess.call(["umount", "-l", mount])
-            cluster.cairn("down")
+    with scratch_directory() as folder:
+        cluster = AppendsTest.cluster = Cluster(folder / "cluster", find_binaries(sys.argv.pop(1)))
+        with cluster.running("--mount", folder / "mnt"):
+            AppendsTest.mounts = [cluster.mount("first"), cluster.mount("second")]
+            require(unittest.main(exit=False, verbosity=2).result.wasSuccessful(), "a test failed")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -10,7 +10,6 @@ import os
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable
@@ -19,10 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import Cluster, enter_namespaces, require, run, wait_until  # noqa: E402
+from harness import MIB, Cluster, enter_namespaces, find_binaries, require, run, scratch_directory, wait_until
 
-MIB = 1 << 20
 ROUNDS = 6 if os.environ.get("CAIRN_LONG_TESTS") == "1" else 1
 ACKNOWLEDGED = 2  # records before the fsync
 BYTES_BEFORE_KILL = 3 * MIB
@@ -125,17 +122,14 @@ def check(path: Path, case: Case, returned: int) -> None:
     require(path.read_bytes() == data + b"next".ljust(MIB, b"\0"), "removed bytes reappeared as it grew")
 
 
-def main() -> int:
+def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     enter_namespaces()
-    binaries = Path(os.environ.get("CAIRN_BIN_DIR", sys.argv[1])).resolve()
     failures = []
-    with tempfile.TemporaryDirectory(prefix="cairn-dead-mount-") as directory:
-        cluster = Cluster(Path(directory), binaries)
-        survivor = cluster.directory / "mnt"
-        try:
-            cluster.cairn("up", "--mount", survivor)
+    with scratch_directory() as folder:
+        cluster, survivor = Cluster(folder / "cluster", find_binaries(sys.argv[1])), folder / "mnt"
+        with cluster.running("--mount", survivor):
             for name in ("large-chunks", "small-chunks"):
                 (survivor / name).mkdir()
             cluster.cairn("policy", "set", "/small-chunks", "--chunk-size", "64K")
@@ -151,13 +145,7 @@ def main() -> int:
                         failures.append(f"{case.path}: {failure}")
                     (survivor / case.path).unlink()
             require(not failures, "\n".join(failures))
-        except BaseException:
-            print(cluster.log_tails())
-            raise
-        finally:
-            cluster.cairn("down")
-    return 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -15,5 +15,4 @@ cairn_test(chunkserver_disk_faults_test
   SOURCES disk_faults_test.cc many_cores_test.cc
   DEPS cairn_chunkserver_fakes cairn_memory_store cairn_chunkserver cairn_chunk_store)
 
-cairn_add_test(chunkserver_loading_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/loading_test.py $<TARGET_FILE_DIR:cairn> LABELS cluster)
-set_tests_properties(chunkserver_loading_test PROPERTIES SKIP_RETURN_CODE 77)
+cairn_python_test(chunkserver_loading_test loading_test.py LABELS cluster)

@@ -6,19 +6,16 @@ Usage: loading_test.py FOLDER-OF-PROGRAMS
 
 import os
 import subprocess
-import sys
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import Secured, main, require, wait_until  # noqa: E402
+from harness import Cluster, main, require, wait_until
 
 
-def members(cluster: Secured, path: str) -> set[int]:
+def members(cluster: Cluster, path: str) -> set[int]:
     return {member["server"] for member in cluster.json("chunk", "explain", "--all", path)[0]["members"]}
 
 
-def start(cluster: Secured) -> None:
+def start(cluster: Cluster) -> None:
     cluster.cairn("up", "--no-mount", "--masters", "2", "--master-flag=--repair-grace-ms=200")
     cluster.cairn("rebalance", "auto", "off")
     for name, quorum in (("safe", 2), ("endangered", 3)):
@@ -28,7 +25,7 @@ def start(cluster: Secured) -> None:
     cluster.wait_healthy()
 
 
-def only_endangered_chunks_are_repaired(cluster: Secured) -> None:
+def only_endangered_chunks_are_repaired(cluster: Cluster) -> None:
     command = Path(f"/proc/{cluster.pid('cs1')}/cmdline").read_text().split("\0")[:-1]
     cluster.kill("cs1")
     state = next(cluster.directory.glob("**/cs1/**/STATE"))

@@ -17,16 +17,13 @@ import tempfile
 import tty
 import unittest
 import urllib.parse
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from unittest import mock
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import enter_namespaces, require, wait_until  # noqa: E402
+from harness import Cluster, enter_namespaces, fetch, find_binaries, require, wait_until
 
-BINARIES = Path(os.environ.get("CAIRN_BIN_DIR", Path(sys.argv[1]).parent)).resolve()
+BINARIES = find_binaries(sys.argv[1])
 # C0, DEL, C1, a bidirectional override, UTF-8, Latin-1 and a newline.
 LABEL = os.fsdecode(b"q\x1b[31m\r\x07\x7f\xc2\x9b\xe2\x80\xae\xc3\xbc\xe9\nFORGED")
 PRINTED = r"q\033[31m\015\007\177\302\233\342\200\256ü\351\012FORGED"
@@ -200,23 +197,21 @@ class Tour:
 
     def web(self):
         def get(url):
-            token = (self.directory / "data/master/admin-token").read_text().strip()
-            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            opener.addheaders = [("Authorization", f"Bearer {token}")]
-            with opener.open(url, timeout=60) as reply:
-                return reply.read().decode()
+            status, text = fetch(url, token=cluster.admin_token("master"))
+            require(status == 200, text)
+            return text
 
         def browse(path):
             text = get(f"http://{console}/api/browse?max=9&path={urllib.parse.quote(os.fsencode(path))}")
             require_text(text, "the console")
             return json.loads(text)
 
-        parts = json.loads((self.directory / "cluster.json").read_text())["parts"]
-        console = next(part["console"] for part in parts if part["name"] == "master")
+        cluster = Cluster(self.directory, BINARIES)
+        console = cluster.address("master", "console")
         for path in (browse(TOP)["path"], TOP):
             require({TOP, NAME} <= set(exact_strings(browse(path))), f"the console finds {path!a}")
-        for part in parts:
-            require("\nFORGED" not in get(f"http://{part['metrics']}/metrics"), "a label stays on its line")
+        for address in cluster.addresses("", "metrics").values():
+            require("\nFORGED" not in get(f"http://{address}/metrics"), "a label stays on its line")
 
     def streams(self):
         stream = self.directory / "stream"
@@ -228,8 +223,7 @@ class Tour:
         self.run("snapshot receive", "/received", stream)
         self.run("snapshot receive", TOP, stream, codes=(1,))
         self.run("snapshot restore", "/sent", "first", "--yes")
-        parts = json.loads((self.directory / "cluster.json").read_text())["parts"]
-        target = next(part["address"] for part in parts if part["name"] == "master") + "/received"
+        target = Cluster(self.directory, BINARIES).address("master") + "/received"
         self.run("mirror run", "/sent", "--to", TOP, "--once", codes=(2,))
         self.run("mirror run", "/sent", "--to", target, "--once")
         self.run("mirror verify", "/sent", "--to", target)

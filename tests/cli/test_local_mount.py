@@ -3,7 +3,7 @@
 import json
 import os
 
-from cluster import run, wait_until
+from harness import run, wait_until
 
 
 def test_down_leaves_the_mount_of_another_cluster(namespaces, binaries, tmp_path):

@@ -1,7 +1,6 @@
 """The local cluster and its mount, for a user who is not root."""
 
 import contextlib
-import json
 import os
 import shutil
 import stat
@@ -9,8 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-
-from cluster import attempt, run
+from harness import Cluster, as_uid, attempt, log_tails, mounted, run
 
 UID = 65534  # nobody: fusermount3 needs a user with a name
 TOP = Path("/var/local")
@@ -21,12 +19,10 @@ Shell = Callable[[str], str]
 @pytest.fixture
 def shell(namespaces: None, binaries: Path) -> Iterator[Shell]:
     """Runs commands as the user, with an empty home and Debian's default FUSE settings."""
-    user = ["setpriv", f"--reuid={UID}", f"--regid={UID}", "--clear-groups", "env", "-i", f"--chdir={HOME}",
-            f"HOME={HOME}", f"PATH={TOP}/bin:/usr/bin:/bin"]
+    user = [*as_uid(UID), "env", "-i", f"--chdir={HOME}", f"HOME={HOME}", f"PATH={TOP}/bin:/usr/bin:/bin"]
     with contextlib.ExitStack() as mounts:
         def mount(*arguments: str | Path) -> None:
-            run("mount", *arguments)
-            mounts.callback(run, "umount", "--lazy", arguments[-1])
+            mounts.enter_context(mounted(*arguments))
 
         mount("-t", "tmpfs", "-o", "size=16g,mode=755", "tmpfs", TOP)
         mount("--mkdir", "--bind", binaries, TOP / "bin")
@@ -38,7 +34,7 @@ def shell(namespaces: None, binaries: Path) -> Iterator[Shell]:
         mount("--bind", TOP / "fuse", "/dev/fuse")
         mount("--bind", "/dev/null", "/etc/fuse.conf")
         yield lambda script: run(*user, "bash", "-euxo", "pipefail", "-c", script)
-        print(attempt("tail", "-n", "25", *HOME.glob(".local/share/cairn/log/*")).stdout)
+        print(log_tails(HOME.glob(".local/share/cairn/log/*")))
         attempt(*user, "cairn", "down", "--force")
 
 
@@ -65,8 +61,7 @@ def test_the_commands_of_the_readme_work(shell: Shell) -> None:
 def test_a_support_bundle_has_no_logs_of_another_cluster(shell: Shell) -> None:
     shell("cairn up --chunkservers 2; cairn down --only cs2; cairn --dir other up --chunkservers 1")
     try:
-        parts = json.loads((HOME / "other/cluster.json").read_text())["parts"]
-        master = next(part["address"] for part in parts if part["name"] == "master")
+        master = Cluster(HOME / "other", TOP / "bin").masters()
         shell(f"cairn --master {master} support-bundle theirs; cairn support-bundle ours")
     finally:
         shell("cairn --dir other down")

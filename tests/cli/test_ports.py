@@ -2,7 +2,7 @@
 
 import shutil
 
-from cluster import run
+from harness import run
 
 # Runs the daemon. At its first start, its port is taken just before.
 RIVAL = """#!/usr/bin/python3

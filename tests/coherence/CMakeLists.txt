@@ -11,5 +11,4 @@ cairn_test_family(coherence NAMES absence courtesy handover locks lock_failures 
   DEPS cairn_coherence_worker LABELS cluster)
 add_dependencies(coherence_tests cairn-coherence-worker)
 
-add_test(NAME coherence_size_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/size_test.py $<TARGET_FILE_DIR:cairn>)
-set_tests_properties(coherence_size_test PROPERTIES TIMEOUT 400 SKIP_RETURN_CODE 77 LABELS "cluster;fuse")
+cairn_python_test(coherence_size_test size_test.py TIMEOUT 400 LABELS cluster fuse)

@@ -16,19 +16,15 @@ import signal
 import stat
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
-
-import size_calls as calls  # noqa: E402
-import size_model as model  # noqa: E402
-from cluster import Cluster, enter_namespaces, run, wait_until  # noqa: E402
+import size_calls as calls
+import size_model as model
+from harness import Cluster, enter_namespaces, run, scratch_directory, wait_until
 
 NOBODY = 65534
 STEPS = int(os.environ.get("CAIRN_MODEL_STEPS", 300))
@@ -78,15 +74,12 @@ class SizeTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         os.umask(0)
-        cls.top = Path(tempfile.mkdtemp(prefix="cairn-size-"))
-        cls.top.chmod(0o755)
-        cls.addClassCleanup(shutil.rmtree, cls.top)
+        cls.top = cls.enterClassContext(scratch_directory())
         cls.local, cls.there = cls.top / "local", cls.top / "there"
         cls.local.mkdir()
         cls.there.mkdir()
         cls.cluster = Cluster(cls.top / "cluster", Path(sys.argv[1]).resolve())
-        cls.addClassCleanup(cls.cluster.cairn, "down")
-        cls.cluster.cairn("up", "--mount", cls.there)
+        cls.enterClassContext(cls.cluster.running("--mount", cls.there))
         cls.there.chmod(0o777)
         cls.here = cls.cluster.mount("here")
         cls.addClassCleanup(run, "umount", cls.here)
@@ -104,7 +97,7 @@ class SizeTest(unittest.TestCase):
         program = self.cluster.binaries / "cairn-mount"
         if user:  # who may be unable to reach the build directory
             program = shutil.copy(program, self.top)
-        master = (self.cluster.directory / "run/master.address").read_text().strip()
+        master = self.cluster.masters()
         log = self.local / f"{place.name}.log"
         process = subprocess.Popen([program, master, place, "-f", "--log-file", log, *options],
                                    user=user, group=user, extra_groups=[], cwd="/")

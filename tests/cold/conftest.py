@@ -1,13 +1,10 @@
-"""Starts the clusters of the tests of cold data."""
-
-import contextlib
+"""The clusters of the tests of cold data have small chunks, and repair soon."""
 
 import pytest
-from archive import BRISK, Archive
+
+BRISK = "--policy=chunk_bytes=4MiB", "--master-flag=--repair-grace-ms=2s"
 
 
 @pytest.fixture
-def start(namespaces, binaries, tmp_path):
-    with contextlib.ExitStack() as stack:
-        yield lambda servers, *options, **more: stack.enter_context(
-            Archive.started(tmp_path, binaries, f"--chunkservers={servers}", *BRISK, *options, **more))
+def start(start):
+    return lambda servers, *options, **more: start(servers, *BRISK, *options, **more)

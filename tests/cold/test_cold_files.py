@@ -4,8 +4,7 @@ import json
 import os
 
 import pytest
-from cluster import attempt, run
-from history import MIB
+from harness import MIB, run
 
 
 def test_a_policy_is_previewed_checked_applied_and_removed(start):
@@ -16,8 +15,7 @@ def test_a_policy_is_previewed_checked_applied_and_removed(start):
                            ("cold_code=15+2", "at most 16"), ("cold_compress=gzip", "zstd or off"),
                            ("cold_code=4+1,write_quorum=3", "parit"), ("cold_class=tape", "tape")):
         site.require_refusal(reason, "policy", "set", "/v", "cold_after=1s," + policy)
-    unmet = attempt(site.binaries / "cairn", "--dir", site.directory, "policy", "set", "/v",
-                    "cold_after=1h,cold_code=6+2", "--preview", "--json")
+    unmet = site.attempt("policy", "set", "/v", "cold_after=1h,cold_code=6+2", "--preview", "--json")
     assert json.loads(unmet.stdout)["cold"]["saved_bytes_later"] == "0"
     preview = site.json("policy", "set", "/v", "cold_after=1h,cold_code=4+2", "--preview")["cold"]
     assert 23 * MIB < int(preview["saved_bytes_later"]) <= 24 * MIB and "2" in preview["survives"][0]
@@ -26,14 +24,12 @@ def test_a_policy_is_previewed_checked_applied_and_removed(start):
     site.takes_at_most(1.55)
     site.expect(lambda: site.json("status")["cold"]["saved_bytes"] == preview["saved_bytes_later"])
     assert "saved" in site.cairn("status") and "fragment 5" in site.cairn("chunk", "explain", "/v/a")
-    address = json.loads((site.directory / "run/metrics-targets.json").read_text())[0]["targets"][0]
-    assert 'cairn_master_cold_chunks{state="coded"} 4' in run("curl", "-s", f"http://{address}/metrics")
+    assert 'cairn_master_cold_chunks{state="coded"} 4' in site.metrics()
     site.check()
     site.cairn("fsck")
     site.policy("cold_after=1s,cold_code=3+2", "--wait")
     assert len(site.servers_of("b")) == 5
-    narrowed = attempt(site.binaries / "cairn", "--dir", site.directory, "volume", "set", "v",
-                       "--servers", "cs1,cs2,cs3")
+    narrowed = site.attempt("volume", "set", "v", "--servers", "cs1,cs2,cs3")
     assert "at 3+2 needs 5" in narrowed.stdout + narrowed.stderr
     site.policy("cold_after=inherit", "--wait")
     assert len(site.servers_of("a")) == 3 and not any(site.coded("a", "b"))
@@ -72,7 +68,8 @@ def test_only_a_change_warms_and_only_its_chunk(start):
 
 
 def test_snapshots_mirrors_quotas_and_s3_notice_nothing(start):
-    site = start(4)
+    from harness.s3 import S3Cluster  # only this case needs boto3
+    site = start(4, kind=S3Cluster)
     with site.with_gateway():
         bucket, data = site.bucket(), os.urandom(8 * MIB)
         etag, name = bucket.put("f", data), f"{bucket.name}/f"
@@ -141,7 +138,7 @@ def test_a_released_mount_reads_during_cooling_and_without_two_holders_and_then_
     run(f"{old}/cairn", "--master", site.masters(), "policy", "set", "/v", "trash=1h")
     assert "4+2" in site.cairn("policy", "get", "/v")
     site.takes_at_most(1.55)
-    site.destroy(*site.servers_of("a")[:2])
+    site.wipe(*site.servers_of("a")[:2])
     site.check()
     site.change("a", 5, b"new")
     os.truncate(site.top / "b", 5)

@@ -5,14 +5,9 @@ import os
 import time
 
 import pytest
-from cluster import attempt, run
-from history import MIB
+from harness import MIB, run
 
 TREE = "/usr/lib/gcc" if os.environ.get("CAIRN_UNSAMPLED") else os.path.dirname(__file__)
-
-
-def try_cairn(site, *arguments):
-    return attempt(site.binaries / "cairn", "--dir", site.directory, *arguments)
 
 
 def test_a_tree_survives_two_destroyed_servers_twice_and_names_what_three_take(start):
@@ -23,15 +18,15 @@ def test_a_tree_survives_two_destroyed_servers_twice_and_names_what_three_take(s
     site.expect(lambda: site.stored() < 1.55 * int(run("du", "-sb", site.top).split()[0]))
     for repaired in (True, False):
         gone = site.servers_of("large")[:2]
-        site.destroy(*gone)
+        site.wipe(*gone)
         site.check()
         run("diff", "-r", "--no-dereference", TREE, site.mount(gone[0]) / "v/tree")
         run("umount", site.directory / gone[0])
         if repaired:
             site.expect(lambda: not site.holders("/v/large") & set(gone)
                         and int(site.json("status")["chunks_below_policy"]) == 0)
-    site.destroy(site.servers_of("large")[2])
-    site.expect(lambda: "/v/large" in try_cairn(site, "loss", "list").stdout)
+    site.wipe(site.servers_of("large")[2])
+    site.expect(lambda: "/v/large" in site.attempt("loss", "list").stdout)
     with pytest.raises(OSError) as error:
         site.check()
     assert error.value.errno == errno.EIO
@@ -46,12 +41,12 @@ def test_a_delete_needs_most_fragments_and_an_accepted_loss_keeps_the_rest(start
     assert " 0 could not be read" in site.cairn("whatif", "--lose", ",".join(gone[1:]))
     assert " 1 could not be read" in site.cairn("whatif", "--lose", ",".join(gone))
     site.kill(*gone)
-    assert try_cairn(site, "rm", "/v/f").returncode != 0
+    assert site.attempt("rm", "/v/f").returncode != 0
     site.cairn("up")
     site.wait_healthy()
     site.check()
-    site.destroy(*gone)
-    site.expect(lambda: "/v/f" in try_cairn(site, "loss", "list").stdout)
+    site.wipe(*gone)
+    site.expect(lambda: "/v/f" in site.attempt("loss", "list").stdout)
     assert "reads as zeros" in site.cairn("loss", "accept", "/v/f", "--reason=burnt", "--yes")
     cell = 64 << 10
     rows = (site.files["f"][at:at + 3 * cell] + bytes(cell) for at in range(0, 4 * MIB, 4 * cell))
@@ -85,7 +80,7 @@ def test_a_wrong_encoder_or_rebuilder_erases_nothing(start, binaries):
 
 def test_a_rotten_fragment_is_read_around_and_rebuilt(start):
     def segments():
-        return [each for each in site.disk(holder).rglob("*") if each.is_file() and mark in each.read_bytes()]
+        return [each for each in site.data(holder).rglob("*") if each.is_file() and mark in each.read_bytes()]
 
     site = start(3)
     site.store("f", size=4 * MIB)
@@ -99,7 +94,7 @@ def test_a_rotten_fragment_is_read_around_and_rebuilt(start):
     site.cairn("up")
     site.check()
     site.expect(lambda: int(site.json("status")["repaired_chunks"]) > 0)
-    site.destroy(other)
+    site.wipe(other)
     site.check()
 
 
@@ -111,7 +106,7 @@ def test_drains_rebalancing_and_maintenance_count_fragments(start):
     site.kill(site.json("status")["master_group"]["leader"])
     site.cool("3+1")
     site.cairn("server", "maintenance", "cs1", "--for=1h")
-    assert try_cairn(site, "server", "maintenance", "cs2", "--for=1h").returncode != 0
+    assert site.attempt("server", "maintenance", "cs2", "--for=1h").returncode != 0
     site.cairn("server", "undrain", "cs1")
     site.require_refusal("smaller cold_code", "server", "drain", "cs1")
     site.cairn("up", "--chunkservers=6")
@@ -161,7 +156,7 @@ def test_a_policy_whose_replicas_do_not_fit_can_be_taken_back(start):
     site.expect(lambda: int(site.json("status")["usable_free_bytes"]) > 150 * MIB)
     room = int(site.json("status")["usable_free_bytes"]) - 48 * MIB
     for server in site.used():
-        run("fallocate", f"--length={room}", site.disk(server) / "filler")
+        run("fallocate", f"--length={room}", site.data(server) / "filler")
     site.expect(lambda: int(site.json("status")["usable_free_bytes"]) < 90 * MIB)
     site.policy("cold_after=off")
     site.expect(lambda: "room for a replica" in site.cairn("status") or not any(site.coded("f")))

@@ -3,8 +3,7 @@
 import shutil
 
 import pytest
-from cluster import attempt
-from history import MIB
+from harness import MIB, attempt
 
 
 def explains(site, name, text):
@@ -42,7 +41,7 @@ def test_known_damage_counts_for_maintenance_and_losses(start):
     site.expect(lambda: "corrupt" in site.cairn("chunk", "explain", "/v/a"))
     site.require_refusal("could not be read", "server", "maintenance", other, "--for=1h")
     site.kill(other)
-    cairn = site.binaries / "cairn", "--dir", site.directory
+    cairn = site.command()
     site.expect(lambda: "/v/a" in attempt(*cairn, "loss", "list").stdout)
 
 
@@ -52,7 +51,7 @@ def test_a_block_that_is_bad_in_too_many_fragments_stays_a_loss(start):
     site.cool()
     for position, server in enumerate(site.servers_of("a")[:3]):
         site.rot(server, "a", position << 16)
-    cairn = site.binaries / "cairn", "--dir", site.directory
+    cairn = site.command()
     assert attempt(*cairn, "cat", "/v/a").returncode != 0
     site.expect(lambda: site.json("status")["chunks_damaged"] == "1")
     assert all("/v/a" in attempt(*cairn, "loss", "list").stdout for _ in range(10))
@@ -129,7 +128,7 @@ def test_a_nearly_full_cluster_cools_to_the_end(start):
     free = []
 
     def cooled():
-        free.append(sum(shutil.disk_usage(site.disk(f"cs{number}")).free for number in (1, 2, 3)))
+        free.append(sum(shutil.disk_usage(site.data(f"cs{number}")).free for number in (1, 2, 3)))
         return site.json("status")["cold"]["coded_chunks"] == "30"
 
     site.expect(cooled)
@@ -187,7 +186,7 @@ def test_a_metadata_restore_mixes_no_file_across_a_snapshot_restore(start):
     site.change("rewritten", 0, b"later")
     site.change("same", 0, b"later")
     site.write("changed", 0, b"later")
-    site.expect((site.disk("cs1") / "index/RESTORES").exists)
+    site.expect((site.data("cs1") / "index/RESTORES").exists)
     site.restore_metadata()
     site.check()
     assert "restore.snapshot" in site.cairn("events")

@@ -24,5 +24,5 @@ def test_the_form_on_the_disks_is_adopted(start, before, after):
     site.expect(lambda: int(site.json("status")["metadata"]["quarantined_replicas"]) == 0)
     site.takes_at_most(3.05)
     site.cairn("fsck")
-    site.destroy(site.servers_of("a")[0])
+    site.wipe(site.servers_of("a")[0])
     site.check()

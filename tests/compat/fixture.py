@@ -6,12 +6,13 @@ import os
 import re
 import socket
 import stat
+import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, run
+from harness import Cluster, enter_namespaces, mounted, run, tmpfs
 
 ARCHIVE = Path(__file__).resolve().parent / "eadb0ee.tar.xz"
 # Paths are stored in cluster.json and in the metadata. A temporary directory is mounted here, privately.
@@ -38,9 +39,25 @@ def machine(boot_id: str) -> Iterator[None]:
         if os.path.exists("/etc/machine-id"):
             targets["machine"] = Path("/etc/machine-id")
         for name, target in targets.items():
-            run("mount", "--bind", Path(folder, name), target)
-            mounts.callback(run, "umount", "--lazy", target)
+            mounts.enter_context(mounted("--bind", Path(folder, name), target))
         yield
+
+
+@contextlib.contextmanager
+def unpacked(archive: Path, boot_id: str) -> Iterator[None]:
+    with machine(boot_id), tmpfs(HOME):
+        run("tar", "-C", HOME, "-xf", archive)
+        yield
+
+
+def generate(archive: Path, make: Callable[[Any], None], kind: type[Cluster] = Cluster) -> None:
+    """The main function of a program that stores a release's cluster."""
+    if len(sys.argv) != 2 or not Path(sys.argv[1], "cairn").exists():
+        sys.exit(sys.modules["__main__"].__doc__)
+    enter_namespaces()
+    with machine(FIRST_BOOT):
+        make(kind(HOME, Path(sys.argv[1]).resolve()))
+    print(f"{archive}: {archive.stat().st_size} bytes")
 
 
 def pack(archive: Path, *more: str) -> None:

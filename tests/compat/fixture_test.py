@@ -5,12 +5,11 @@ import json
 import os
 import sys
 import unittest
-from pathlib import Path
 from typing import Any
 
 import fixture
-from cluster import Cluster, enter_namespaces, run
 from fixture import HOME, MOUNT, content
+from harness import Cluster, enter_namespaces, find_binaries
 
 
 def without_new_keys(now: Any, before: Any) -> Any:
@@ -26,8 +25,7 @@ class FixtureTest(unittest.TestCase):
     maxDiff = None
 
     def unpack(self, boot_id: str) -> None:
-        self.enterContext(fixture.machine(boot_id))
-        run("tar", "-C", HOME, "-xf", fixture.ARCHIVE)
+        self.enterContext(fixture.unpacked(fixture.ARCHIVE, boot_id))
         self.expected = json.loads((HOME / "expected.json").read_text())
         self.addCleanup(self.cluster.cairn, "down", "--force")
         self.addCleanup(lambda: print(self.cluster.log_tails()))  # shown only after a failure
@@ -109,6 +107,5 @@ if __name__ == "__main__":
     if len(sys.argv) < 2:
         sys.exit(__doc__)
     enter_namespaces()
-    built = Path(sys.argv.pop(1)).parent
-    FixtureTest.cluster = Cluster(HOME, Path(os.environ.get("CAIRN_BIN_DIR") or built).resolve())
+    FixtureTest.cluster = Cluster(HOME, find_binaries(sys.argv.pop(1)))
     unittest.main(verbosity=2, buffer=True)

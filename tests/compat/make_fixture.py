@@ -8,13 +8,12 @@ saved rebalancing plan, and expected.json: what those programs showed. Never rem
 import json
 import os
 import stat
-import sys
 from pathlib import Path
 from typing import Any
 
 import fixture
-from cluster import Cluster, enter_namespaces, require, run, wait_until
 from fixture import HOME, MOUNT, content
+from harness import Cluster, require, run, wait_until
 
 
 def write(name: str, size: int, offset: int = 0) -> None:
@@ -87,8 +86,7 @@ def change_files() -> None:
 
 def remount(cluster: Cluster) -> None:
     """Afterwards the mount shows what the servers have, not what it had cached."""
-    cluster.cairn("down", "--only", "mount")
-    cluster.cairn("up")
+    cluster.remount()
     cluster.wait_healthy()
 
 
@@ -135,9 +133,4 @@ def make(cluster: Cluster) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or not Path(sys.argv[1], "cairn").exists():
-        sys.exit(__doc__)
-    enter_namespaces()
-    with fixture.machine(fixture.FIRST_BOOT):
-        make(Cluster(HOME, Path(sys.argv[1]).resolve()))
-    print(f"{fixture.ARCHIVE}: {fixture.ARCHIVE.stat().st_size} bytes")
+    fixture.generate(fixture.ARCHIVE, make)

@@ -8,8 +8,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from cluster import Cluster, enter_namespaces, require, run
-from load import Load
+from harness import Cluster, enter_namespaces, require, run
+from harness.load import Load
 
 CHUNKSERVERS = ["cs1", "cs2", "cs3", "cs4"]
 

@@ -8,15 +8,14 @@ and expected.json: what those programs showed. Its keys protect nothing. Never r
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
 import fixture
-from cluster import Cluster, attempt, enter_namespaces, run
 from fixture import HOME, MOUNT, content
 from fixture_test import without_new_keys
+from harness import Cluster, run
 from make_fixture import remount, write
 
 ARCHIVE = fixture.ARCHIVE.with_name("0356644.tar.xz")
@@ -50,8 +49,7 @@ def pipe(cluster: Cluster, lines: list[str], *arguments: str) -> None:
 
 
 def as_identity(cluster: Cluster, name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return attempt(cluster.binaries / "cairn", "--master", ",".join(cluster.addresses("master").values()),
-                   "--identity", HOME / "identities" / name, *arguments)
+    return cluster.as_identity(HOME / "identities" / name, *arguments)
 
 
 def describe_snapshot(name: str) -> dict[str, Any]:
@@ -64,8 +62,8 @@ def make_volume(cluster: Cluster) -> None:
     cluster.cairn("feed", "enable", "/team")
     (HOME / "identities").mkdir()
     for name in ("tenant", "revoked"):
-        token = cluster.cairn("token", "create", "--role", "host", "--name", name, "--volume", "team")
-        run(cluster.binaries / "cairn", "join", token.strip(), "--identity", HOME / "identities" / name)
+        token = cluster.token("host", "--name", name, "--volume", "team")
+        run(cluster.binaries / "cairn", "join", token, "--identity", HOME / "identities" / name)
     cluster.cairn("identity", "revoke", "revoked")
     for name in ("private", "team/shared", "team/forked", "team/deleted"):
         write(name, 200_000)
@@ -111,9 +109,4 @@ def make(cluster: Cluster) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or not Path(sys.argv[1], "cairn").exists():
-        sys.exit(__doc__)
-    enter_namespaces()
-    with fixture.machine(fixture.FIRST_BOOT):
-        make(Cluster(HOME, Path(sys.argv[1]).resolve()))
-    print(f"{ARCHIVE}: {ARCHIVE.stat().st_size} bytes")
+    fixture.generate(ARCHIVE, make)

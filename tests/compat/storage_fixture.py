@@ -7,18 +7,14 @@ expected.json: what those programs showed. Its keys protect nothing. Never remak
 
 import json
 import os
-import sys
-from pathlib import Path
 from typing import Any
 
 import fixture
-from cluster import enter_namespaces, require, wait_until
 from fixture import HOME, MOUNT, content
+from harness import MIB, require, wait_until
+from harness.s3 import Bucket, Gateway, S3Cluster, sha256
 from make_fixture import remount, write
 from secure_fixture import answer, describe_snapshot, pipe
-
-sys.path += [str(Path(__file__).resolve().parents[1] / name) for name in ("s3", "security", "snapshots")]
-from gateway import MIB, Bucket, Gateway, Site, sha256  # noqa: E402
 
 ARCHIVE = fixture.ARCHIVE.with_name("8859c7ae.tar.xz")
 COLD = {"coded": "cold_code=2+2", "packed": "cold_compress=zstd", "both": "cold_code=2+2,cold_compress=zstd"}
@@ -31,8 +27,8 @@ STABLE_ANSWERS = ["policy get /both", "s3 key list", "record status /team/jobs",
 CHANGING_ANSWERS = ["status", "volume list", "chunk explain /both/file"]
 
 
-def open_bucket(site: Site, key: Any) -> Bucket:
-    site.gateways = []
+def open_bucket(site: S3Cluster, key: Any) -> Bucket:
+    site.gateways.clear()
     return Bucket(Gateway(site).client(key), "album", MOUNT / "objects/album")
 
 
@@ -47,11 +43,11 @@ def describe_objects(bucket: Bucket) -> dict[str, Any]:
     return objects
 
 
-def is_cold(site: Site, name: str) -> bool:
+def is_cold(site: S3Cluster, name: str) -> bool:
     return all("fragment" in member for member in site.json("chunk", "explain", f"/{name}/file")["members"])
 
 
-def make_cold_files(site: Site) -> None:
+def make_cold_files(site: S3Cluster) -> None:
     for name, policy in COLD.items():
         site.cairn("mkdir", f"/{name}")
         write(f"{name}/file", COLD_BYTES)
@@ -59,7 +55,7 @@ def make_cold_files(site: Site) -> None:
     require(wait_until(lambda: all(is_cold(site, name) for name in COLD)), "the files did not cool")
 
 
-def make_history(site: Site) -> None:
+def make_history(site: S3Cluster) -> None:
     site.cairn("volume", "create", "team")
     write("team/image", 1_200_000)  # the fork of a small chunk would be a copy
     site.cairn("policy", "set", "/team", "chunk_bytes=128KiB")
@@ -69,7 +65,7 @@ def make_history(site: Site) -> None:
     write("team/image", 5000, offset=130_001)
 
 
-def change_history(site: Site) -> None:
+def change_history(site: S3Cluster) -> None:
     site.cairn("record", "read", "/team/jobs", "--consumer=billing", "--limit=5")
     site.cairn("record", "trim", "/team/jobs", "--consumed")
     site.cairn("record", "read", "/team/jobs", "--consumer=billing", "--limit=1")
@@ -82,7 +78,7 @@ def change_history(site: Site) -> None:
     require(site.json("snapshot", "list", "/team")["volumes"][0]["snapshot_bytes"] < MIB, "nothing is shared")
 
 
-def make_objects(site: Site) -> dict[str, Any]:
+def make_objects(site: S3Cluster) -> dict[str, Any]:
     site.cairn("volume", "create", "objects")
     os.chown(MOUNT / "objects", 1000, 1000)
     keys = {name: site.json("s3", "key", "create", name, "--volume=objects", "--uid=1000", *options)
@@ -102,7 +98,7 @@ def make_objects(site: Site) -> dict[str, Any]:
     return {"keys": keys, "upload": upload, "objects": objects}
 
 
-def make(site: Site) -> None:
+def make(site: S3Cluster) -> None:
     site.cairn("up", "--chunkservers=4", "--mount", MOUNT, "--master-flag=--session-lease-ms=6000")
     make_cold_files(site)
     make_history(site)
@@ -122,9 +118,4 @@ def make(site: Site) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or not Path(sys.argv[1], "cairn").exists():
-        sys.exit(__doc__)
-    enter_namespaces()
-    with fixture.machine(fixture.FIRST_BOOT):
-        make(Site(HOME, Path(sys.argv[1]).resolve()))
-    print(f"{ARCHIVE}: {ARCHIVE.stat().st_size} bytes")
+    fixture.generate(ARCHIVE, make, S3Cluster)

@@ -10,21 +10,17 @@ import contextlib
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import fixture
-from cluster import enter_namespaces, require, wait_until
 from fixture import HOME, MOUNT, content
+from harness import require, wait_until
+from harness.csi import Plugin, outcome
+from harness.s3 import Bucket, S3Cluster
 from make_fixture import remount, write
 from secure_fixture import answer
 from storage_fixture import describe_objects, open_bucket
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "kubernetes"))
-from csi import Plugin, outcome  # noqa: E402
-from gateway import Bucket, Site  # noqa: E402
 
 ARCHIVE = fixture.ARCHIVE.with_name("7a85b669.tar.xz")
 LATE_NAMES = [str(number) for number in range(5)]  # in /late, and not in etcd
@@ -35,12 +31,12 @@ STABLE_ANSWERS = ["policy get /pods/csi/claims/claim", "quota list"]
 CHANGING_ANSWERS = ["status", "master list", "config show", "disk list"]
 
 
-def await_tails(site: Site) -> None:
+def await_tails(site: S3Cluster) -> None:
     require(wait_until(lambda: "every master's synced tail" in site.cairn("master", "list")), "no tails")
 
 
 @contextlib.contextmanager
-def controller(site: Site) -> Iterator[Plugin]:
+def controller(site: S3Cluster) -> Iterator[Plugin]:
     plugin = Plugin(HOME / "run/csi.sock")
     with subprocess.Popen([site.binaries / "cairn-csi", "controller", "--socket", plugin.socket,
                            "--volume=pods", "--identity", HOME / "provisioner"]) as process:
@@ -63,7 +59,7 @@ def snapshot(plugin: Plugin, volume: str) -> str:
     return ask().snapshot_id
 
 
-def make_claim(site: Site) -> dict[str, str]:
+def make_claim(site: S3Cluster) -> dict[str, str]:
     site.cairn("volume", "create", "pods")
     token = site.cairn("token", "create", "--role=host", "--volume=pods", "--provisioner")
     site.cairn("join", token.strip(), "--identity", HOME / "provisioner")
@@ -79,7 +75,7 @@ def describe_bucket(bucket: Bucket) -> dict[str, Any]:
             "objects": describe_objects(bucket)}
 
 
-def make_bucket(site: Site) -> dict[str, Any]:
+def make_bucket(site: S3Cluster) -> dict[str, Any]:
     site.cairn("volume", "create", "objects")
     os.chown(MOUNT / "objects", 1000, 1000)
     key = site.json("s3", "key", "create", "writer", "--volume=objects", "--uid=1000")
@@ -100,7 +96,7 @@ def make_bucket(site: Site) -> dict[str, Any]:
     return {"key": key, "bucket": described}
 
 
-def crash_ahead_of_etcd(site: Site) -> None:
+def crash_ahead_of_etcd(site: S3Cluster) -> None:
     await_tails(site)
     (MOUNT / "late").mkdir()  # the first piece goes to etcd too
     for member in site.addresses("etcd"):
@@ -111,7 +107,7 @@ def crash_ahead_of_etcd(site: Site) -> None:
     site.kill("mount", *(f"{kind}{number}" for kind in ("master", "etcd", "cs") for number in "123"))
 
 
-def make(site: Site) -> None:
+def make(site: S3Cluster) -> None:
     site.cairn("up", "--masters=3", "--mount", MOUNT, "--master-flag=--session-lease-ms=6000")
     site.cairn("config", "set", "sync-rate", "50MiB/s")
     expected: dict[str, Any] = make_claim(site)
@@ -131,9 +127,4 @@ def make(site: Site) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or not Path(sys.argv[1], "cairn").exists():
-        sys.exit(__doc__)
-    enter_namespaces()
-    with fixture.machine(fixture.FIRST_BOOT):
-        make(Site(HOME, Path(sys.argv[1]).resolve()))
-    print(f"{ARCHIVE}: {ARCHIVE.stat().st_size} bytes")
+    fixture.generate(ARCHIVE, make, S3Cluster)

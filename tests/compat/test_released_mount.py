@@ -1,17 +1,13 @@
 """Cases of tests/fuse/test_restart.py, with a release's running mount that restarts into this build."""
 
 import os
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-
-from cluster import Cluster
-
-sys.path.append(str(Path(__file__).resolve().parents[1] / "fuse"))
-from test_restart import (  # noqa: E402, F401
+from harness import Cluster
+from test_restart import (  # noqa: F401
     Mounts,
     test_locks_stay_held_and_waits_go_on,
     test_open_things_stay,

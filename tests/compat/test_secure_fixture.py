@@ -6,12 +6,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 import fixture
-from cluster import run
+import pytest
 from fixture import HOME, MOUNT, content
-from group import Group
+from harness import Cluster
 from secure_fixture import (ARCHIVE, RECORDS, STABLE_ANSWERS, as_identity, describe_snapshot, pipe,
                             require_same_answers)
 
@@ -19,24 +17,15 @@ pytestmark = pytest.mark.skipif(not shutil.which("etcd"), reason="this needs etc
 
 
 @pytest.fixture(scope="class")
-def cluster(namespaces: None, binaries: Path, request: pytest.FixtureRequest) -> Iterator[Group]:
-    with fixture.machine(request.cls.boot_id):
-        # In memory, so that other tests' disk traffic cannot stall etcd.
-        run("mount", "-t", "tmpfs", "-o", "size=16g,mode=755", "tmpfs", HOME)
-        run("tar", "-C", HOME, "-xf", ARCHIVE)
-        group = Group(HOME, binaries)
-        try:
-            group.cairn("up")
-            group.wait_healthy()
-            yield group
-        finally:
-            print(group.log_tails())  # shown only after a failure
-            group.cairn("down", "--force")
-            run("umount", "--lazy", HOME)
+def cluster(namespaces: None, binaries: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    made = Cluster(HOME, binaries)
+    with fixture.unpacked(ARCHIVE, request.cls.boot_id), made.running(force=True):
+        made.wait_healthy()
+        yield made
 
 
 @pytest.fixture
-def expected(cluster: Group) -> Any:
+def expected(cluster: Cluster) -> Any:
     stored = json.loads((HOME / "expected.json").read_text())
     for snapshot in stored["snapshots"].values():
         for entry in snapshot.values():
@@ -54,11 +43,11 @@ class TestReadingAfterACrash:
         assert tree == expected["tree"]
         assert {name: describe_snapshot(name) for name in ("one", "two")} == expected["snapshots"]
 
-    def test_commands_answer_as_before(self, cluster: Group, expected: Any) -> None:
+    def test_commands_answer_as_before(self, cluster: Cluster, expected: Any) -> None:
         cluster.standbys()
         require_same_answers(cluster, expected, STABLE_ANSWERS)
 
-    def test_identities_keep_their_rights(self, cluster: Group) -> None:
+    def test_identities_keep_their_rights(self, cluster: Cluster) -> None:
         granted = as_identity(cluster, "tenant", "cat", "/team/counter")
         assert granted.stdout == "0\n", granted.stderr
         assert as_identity(cluster, "tenant", "cat", "/private").returncode > 0
@@ -68,7 +57,7 @@ class TestReadingAfterACrash:
 class TestWritingAfterAReboot:
     boot_id = fixture.LATER_BOOT
 
-    def test_changes_spare_snapshots_and_survive_a_failover(self, cluster: Group, expected: Any) -> None:
+    def test_changes_spare_snapshots_and_survive_a_failover(self, cluster: Cluster, expected: Any) -> None:
         cursor = cluster.cairn("feed", "cursor", "/team").strip()
         with open(MOUNT / "team/shared", "r+b") as file:
             file.write(b"changed")

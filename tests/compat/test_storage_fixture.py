@@ -7,42 +7,35 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 import fixture
-from cluster import run, wait_until
+import pytest
 from fixture import HOME, MOUNT, content
 from fixture_test import without_new_keys
-from gateway import Bucket, Site, outcome, sha256
+from harness import wait_until
+from harness.s3 import Bucket, S3Cluster, outcome, sha256
 from secure_fixture import describe_snapshot, pipe, require_same_answers
 from storage_fixture import (ARCHIVE, COLD, COLD_BYTES, PART, RECORDS, STABLE_ANSWERS, describe_objects,
                              is_cold, open_bucket)
 
 
 @pytest.fixture(scope="class")
-def site(namespaces: None, binaries: Path, request: pytest.FixtureRequest) -> Iterator[Site]:
-    with fixture.machine(request.cls.boot_id):
-        run("tar", "-C", HOME, "-xf", ARCHIVE)
-        made = Site(HOME, binaries)
-        made.top = MOUNT
-        try:
-            made.cairn("up")
-            made.wait_healthy()
-            yield made
-            assert made.feature_level() == 9
-            made.cairn("fsck")
-        finally:
-            print(made.log_tails())  # shown only after a failure
-            made.cairn("down", "--force")
+def site(namespaces: None, binaries: Path, request: pytest.FixtureRequest) -> Iterator[S3Cluster]:
+    made = S3Cluster(HOME, binaries)
+    made.top = MOUNT
+    with fixture.unpacked(ARCHIVE, request.cls.boot_id), made.running(force=True):
+        made.wait_healthy()
+        yield made
+        assert made.feature_level() == 9
+        made.cairn("fsck")
 
 
 @pytest.fixture
-def expected(site: Site) -> Any:
+def expected(site: S3Cluster) -> Any:
     return json.loads((HOME / "expected.json").read_text())
 
 
 @pytest.fixture
-def bucket(site: Site, expected: Any) -> Iterator[Bucket]:
+def bucket(site: S3Cluster, expected: Any) -> Iterator[Bucket]:
     for upload in MOUNT.glob("objects/album/.cairn-s3/*"):
         os.utime(upload)  # or the gateway would abort it as idle since the archive was made
     yield open_bucket(site, expected["keys"]["writer"])
@@ -57,10 +50,10 @@ class TestReadingAfterACrash:
         assert fixture.describe_tree() == expected["tree"]
         assert {name: describe_snapshot(name) for name in ("one", "two")} == expected["snapshots"]
 
-    def test_commands_answer_as_before(self, site: Site, expected: Any) -> None:
+    def test_commands_answer_as_before(self, site: S3Cluster, expected: Any) -> None:
         require_same_answers(site, expected, STABLE_ANSWERS)
 
-    def test_objects_and_keys_are_unchanged(self, site: Site, bucket: Bucket, expected: Any) -> None:
+    def test_objects_and_keys_are_unchanged(self, site: S3Cluster, bucket: Bucket, expected: Any) -> None:
         reader, revoked = (bucket.through(site.gateways[0].client(expected["keys"][name]))
                            for name in ("reader", "revoked"))
         assert reader.keys() == list(expected["objects"])
@@ -79,7 +72,7 @@ class TestWritingAfterAReboot:
         bucket.complete_multipart_upload(**upload)
         assert sha256(bucket.get("unfinished")) == sha256(PART + b"end")
 
-    def test_the_queue_goes_on_and_the_seal_holds(self, site: Site) -> None:
+    def test_the_queue_goes_on_and_the_seal_holds(self, site: S3Cluster) -> None:
         site.require_refusal("trimmed", "record", "read", "/team/jobs", "--from=0")
         pipe(site, ["new"], "record", "append", "/team/jobs")
         unread = site.cairn("record", "read", "/team/jobs", "--consumer=billing")
@@ -89,7 +82,7 @@ class TestWritingAfterAReboot:
         with pytest.raises(subprocess.CalledProcessError, match="status 10"):
             pipe(site, ["late"], "record", "append", "/team/sealed")
 
-    def test_shared_blocks_outlive_other_versions(self, site: Site, expected: Any) -> None:
+    def test_shared_blocks_outlive_other_versions(self, site: S3Cluster, expected: Any) -> None:
         site.write("team/image", 0, b"changed")
         site.require_refusal("hold", "snapshot", "remove", "/team", "one")
         site.cairn("snapshot", "release", "/team", "one")
@@ -100,7 +93,7 @@ class TestWritingAfterAReboot:
         assert describe_snapshot("two") == expected["snapshots"]["two"]
         assert fixture.describe(MOUNT / "team/clone") == expected["tree"]["team/clone"]
 
-    def test_cold_files_are_read_from_parity_and_written(self, site: Site) -> None:
+    def test_cold_files_are_read_from_parity_and_written(self, site: S3Cluster) -> None:
         def require_content(start: bytes) -> None:
             for name in COLD:
                 wanted = start + content(ascii(f"{name}/file"), COLD_BYTES)[len(start):]

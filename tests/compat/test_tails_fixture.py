@@ -8,14 +8,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 import fixture
-from cluster import run, wait_until
+import pytest
 from fixture import HOME, MOUNT
 from fixture_test import without_new_keys
-from gateway import outcome
-from group import Group
+from harness import run, wait_until
+from harness.s3 import S3Cluster, outcome
 from secure_fixture import require_same_answers
 from storage_fixture import open_bucket
 from tails_fixture import (ARCHIVE, LATE_NAMES, LATE_VALUE, STABLE_ANSWERS, await_tails, claim, controller,
@@ -25,29 +23,21 @@ pytestmark = pytest.mark.skipif(not shutil.which("etcd"), reason="this needs etc
 
 
 @pytest.fixture(scope="module")
-def cluster(namespaces: None, binaries: Path) -> Iterator[Group]:
-    with fixture.machine(fixture.LATER_BOOT):
-        # In memory, so that other tests' disk traffic cannot stall etcd.
-        run("mount", "-t", "tmpfs", "-o", "size=16g,mode=755", "tmpfs", HOME)
-        run("tar", "-C", HOME, "-xf", ARCHIVE)
-        group = Group(HOME, binaries)
-        try:
-            group.require_refusal("`cairn up --accept-copied-tails`", "up")
-            group.cairn("up", "--accept-copied-tails")
-            group.wait_healthy()
-            yield group
-        finally:
-            print(group.log_tails())  # shown only after a failure
-            group.cairn("down", "--force")
-            run("umount", "--lazy", HOME)
+def cluster(namespaces: None, binaries: Path) -> Iterator[S3Cluster]:
+    made = S3Cluster(HOME, binaries)
+    with fixture.unpacked(ARCHIVE, fixture.LATER_BOOT):
+        made.require_refusal("`cairn up --accept-copied-tails`", "up")
+        with made.running("--accept-copied-tails", force=True):
+            made.wait_healthy()
+            yield made
 
 
 @pytest.fixture
-def expected(cluster: Group) -> Any:
+def expected(cluster: S3Cluster) -> Any:
     return json.loads((HOME / "expected.json").read_text())
 
 
-def test_the_changes_that_etcd_lacked_are_there(cluster: Group) -> None:
+def test_the_changes_that_etcd_lacked_are_there(cluster: S3Cluster) -> None:
     logs = "".join(map(cluster.log, cluster.addresses("master")))
     assert max(map(int, re.findall(r"(\d+) bytes of changes from the tail", logs))) > len(LATE_VALUE)
     assert sorted(os.listdir(MOUNT / "late")) == LATE_NAMES
@@ -59,14 +49,14 @@ def test_files_are_unchanged(expected: Any) -> None:
     assert {name: tree[name] for name in tree if not name.startswith("late")} == expected["tree"]
 
 
-def test_commands_answer_as_before_and_settings_hold(cluster: Group, expected: Any) -> None:
+def test_commands_answer_as_before_and_settings_hold(cluster: S3Cluster, expected: Any) -> None:
     await_tails(cluster)
     require_same_answers(cluster, expected, STABLE_ANSWERS)
     shown = cluster.cairn("config", "show")
     assert re.search(r"sync-rate +50.*cluster", shown) and re.search(r"max-sessions +777.*cluster", shown)
 
 
-def test_the_bucket_keeps_its_settings(cluster: Group, expected: Any) -> None:
+def test_the_bucket_keeps_its_settings(cluster: S3Cluster, expected: Any) -> None:
     bucket = open_bucket(cluster, expected["key"])
     with cluster.gateways[0].process as gateway:
         try:
@@ -76,7 +66,7 @@ def test_the_bucket_keeps_its_settings(cluster: Group, expected: Any) -> None:
             gateway.terminate()
 
 
-def test_the_ids_that_kubernetes_holds_stay_valid(cluster: Group, expected: Any) -> None:
+def test_the_ids_that_kubernetes_holds_stay_valid(cluster: S3Cluster, expected: Any) -> None:
     with controller(cluster) as plugin:
         assert claim(plugin) == expected["claim"]
         assert snapshot(plugin, expected["claim"]) == expected["snapshot"]
@@ -87,7 +77,7 @@ def test_the_ids_that_kubernetes_holds_stay_valid(cluster: Group, expected: Any)
         assert os.listdir(claims) == ["restored"]
 
 
-def test_tails_keep_their_layout_until_the_level_is_raised(cluster: Group) -> None:
+def test_tails_keep_their_layout_until_the_level_is_raised(cluster: S3Cluster) -> None:
     def sector_fields() -> set[bytes]:
         tails = [path.read_bytes() for path in HOME.glob("data/master?/tail")]
         return {tail[at:at + 4] for tail in tails for at in range(0, len(tail), 4096)}

@@ -2,16 +2,14 @@
 """Compression, judged by the bytes that cross the link. Usage: compression_test.py FOLDER-OF-PROGRAMS"""
 
 import contextlib
-import json
 import os
 import random
 import re
 import sys
-import time
-import urllib.request
 
-sys.dont_write_bytecode = True
-from distant import MASTER, METRICS, MIB, distant_cluster, require, run, wait_until  # noqa: E402
+from distant import METRICS, distant_cluster
+from harness import MIB, find_binaries, metric_values, mount_statistic, require, run, run_steps, wait_until
+from remote_cairn import MASTER
 
 TEXT = b"".join(b"%d: the write quorum has confirmed this line of text\n" % n for n in range(80_000))
 NOISE = random.Random(1).randbytes(12 * MIB)
@@ -26,13 +24,7 @@ def carries(cluster, least=0, most=float("inf")):
 
 
 def of_servers(name):
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    pages = [opener.open(f"http://{at}/metrics", timeout=60).read().decode() for at in METRICS.values()]
-    return sum(float(re.search(rf"^cairn_chunkserver_{name} (.*)", page, re.M)[1]) for page in pages)
-
-
-def of_mount(cluster, name):
-    return json.loads(os.getxattr(cluster.mount_point, "user.cairn.stats"))[name]
+    return sum(metric_values(address)[f"cairn_chunkserver_{name}"] for address in METRICS.values())
 
 
 def nothing_is_compressed_unless_asked(cluster):
@@ -53,7 +45,7 @@ def random_bytes_travel_as_they_are(cluster):
 def relays_forward_the_compressed_form(cluster):
     with carries(cluster, most=len(TEXT) / 3):
         (cluster.mount_point / "relayed").write_bytes(TEXT)
-    require(of_mount(cluster, "bytes_relayed") > 0, "nothing was relayed")
+    require(mount_statistic(cluster.mount_point, "bytes_relayed") > 0, "nothing was relayed")
     # Three servers receive each byte; the rest is what relays sent.
     require(wait_until(lambda: of_servers("compressed_bytes_total") > 3 * len(TEXT)), "forwarded plain")
     require(of_servers("compression_saved_bytes_total") > 2 * len(TEXT), "the servers' savings")
@@ -69,12 +61,12 @@ def cp_and_cat_send_less(cluster):
 
 
 def small_reads_are_compressed_and_shown(cluster):
-    before = of_mount(cluster, "bytes_compressed")
+    before = mount_statistic(cluster.mount_point, "bytes_compressed")
     file = os.open(cluster.mount_point / "plain", os.O_RDONLY | os.O_DIRECT)
     for offset in (3 * MIB, MIB + 7, 2 * MIB):
         require(os.pread(file, 4096, offset) == TEXT[offset:offset + 4096], f"the bytes at {offset}")
     os.close(file)
-    require(of_mount(cluster, "bytes_compressed") >= before + 3 * 4096, "they came plain")
+    require(mount_statistic(cluster.mount_point, "bytes_compressed") >= before + 3 * 4096, "they came plain")
     status = cluster.client("mount", "status", cluster.mount_point).decode()
     require(re.search(r"compression saved [1-9].* MiB of ", status), status)
 
@@ -97,7 +89,7 @@ def zeros_do_not_open_the_window_for_random_bytes(cluster):
             file.write(bytes(MIB))
         for offset in range(0, len(NOISE), MIB):
             file.write(NOISE[offset:offset + MIB])
-            dirty = of_mount(cluster, "dirty_bytes")
+            dirty = mount_statistic(cluster.mount_point, "dirty_bytes")
             require(dirty <= 8 * MIB, f"{dirty} bytes wait for a link of 30 Mbit/s")
         cluster.link.shape(0)
 
@@ -119,11 +111,8 @@ def mixed_writes_survive_a_killed_server(cluster):
 
 
 def main(*steps):
-    with distant_cluster(os.environ.get("CAIRN_BIN_DIR") or sys.argv[1], "compress") as cluster:
-        for step in steps:
-            start = time.monotonic()
-            step(cluster)
-            print(f"ok: {step.__name__} ({time.monotonic() - start:.1f} s)", flush=True)
+    with distant_cluster(find_binaries(sys.argv[1]), "compress") as cluster:
+        run_steps(cluster, *steps)
 
 
 if __name__ == "__main__":

@@ -3,20 +3,13 @@
 import contextlib
 import os
 import subprocess
-import sys
-import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / "tests/compat"), str(ROOT / "bench/peers")]
-from cluster import SKIPPED, attempt, enter_namespaces, require, run, wait_until  # noqa: E402
-from link import Link  # noqa: E402
-from remote_cairn import MASTER, PORTS, RemoteCairn  # noqa: E402
-from systems import set_up_network  # noqa: E402
+from harness import enter_namespaces, log_tails, scratch_directory, skip, tmpfs
+from link import Link
+from remote_cairn import MASTER, PORTS, RemoteCairn
+from systems import set_up_network
 
-__all__ = ["MASTER", "METRICS", "MIB", "ROOT", "distant_cluster", "require", "run", "wait_until"]
-
-MIB = 1 << 20
 METRICS = {part: f"127.0.0.1:{9500 + n}" for n, part in enumerate(PORTS)}
 
 
@@ -40,21 +33,16 @@ class DistantCluster(RemoteCairn):
 @contextlib.contextmanager
 def distant_cluster(programs, mount_options="rw"):
     if not os.access("/dev/net/tun", os.W_OK):
-        print("skipped: this needs /dev/net/tun")
-        sys.exit(SKIPPED)
+        skip("this needs /dev/net/tun")
     enter_namespaces()
     set_up_network()
-    work = Path(tempfile.mkdtemp(prefix="cairn-compression-"))
-    run("mount", "-t", "tmpfs", "-o", "size=16g", "tmpfs", work)
-    os.environ["HOME"] = str(work)
-    try:
-        cluster = DistantCluster(work, Path(programs).resolve())
+    with scratch_directory() as work, tmpfs(work):
+        os.environ["HOME"] = str(work)
+        cluster = DistantCluster(work, programs)
         cluster.mount_options = mount_options
-        cluster.start()
-        yield cluster
-    except Exception:
-        print(attempt("tail", "-n", "25", *work.glob("*/*.log")).stdout, flush=True)
-        raise
-    finally:
-        run("umount", "--lazy", work)
-        work.rmdir()
+        try:
+            cluster.start()
+            yield cluster
+        except Exception:
+            print(log_tails(work.glob("*/*.log")), flush=True)
+            raise

@@ -4,13 +4,12 @@
 import argparse
 import collections
 import random
-import sys
 import time
 from pathlib import Path
 from statistics import median
 
-sys.dont_write_bytecode = True
-from distant import MIB, ROOT, distant_cluster, require, run  # noqa: E402
+from distant import distant_cluster
+from harness import MIB, ROOT, bench, require, run
 
 
 def measure(cluster, name, content, pairs):
@@ -43,12 +42,12 @@ def positive(text):
 
 def main():
     parser = argparse.ArgumentParser(prog="bench/compression", description=__doc__)
-    parser.add_argument("--bin", type=Path, default=ROOT / "build/release/bin")
+    parser.add_argument("--bin", type=Path, help="the programs; if given, nothing is built")
     parser.add_argument("--mbit", type=positive, default=100, help="the link's rate (100)")
     parser.add_argument("--pairs", type=positive, default=5, help="the median of so many is shown (5)")
     parser.add_argument("--tar", type=Path, help="instead of `git archive` of this repository")
     arguments = parser.parse_args()
-    with distant_cluster(arguments.bin) as cluster:
+    with distant_cluster(bench.begin(arguments.bin)) as cluster:
         tar = arguments.tar or cluster.work / "tree.tar"
         if not arguments.tar:
             run("git", "-C", ROOT, "archive", "--output", tar, "HEAD")

@@ -5,20 +5,19 @@ import os
 import subprocess
 
 import pytest
-from cluster import attempt, wait_until
-from history import MIB, History
+from harness import MIB, VolumeCluster, attempt, wait_until
 
 
 @pytest.fixture(scope="module")
 def site(namespaces, binaries, tmp_path_factory):
     folder = tmp_path_factory.mktemp("site")
-    with History.started(folder, binaries, "--master-flag=--write-timeout-ms=3s") as made:
+    with VolumeCluster.started(folder, binaries, "--master-flag=--write-timeout-ms=3s") as made:
         yield made
 
 
 class Copies:
     def __init__(self, site, folder):
-        self.program = site.binaries / "cairn", "--dir", site.directory
+        self.program = site.command()
         self.source, self.expected, self.back = folder / "source", folder / "expected", folder / "back"
         self.remote, self.mounted = f"cairn:/v/{folder.name}", site.top / folder.name
         self.source.mkdir()

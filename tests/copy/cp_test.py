@@ -7,17 +7,12 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
-import time
 import unittest
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
-
-from cluster import Cluster, enter_namespaces, run  # noqa: E402
+from harness import Cluster, enter_namespaces, run, scratch_directory, wait_until
 
 PATIENCE_S = 60
 CONTENT = random.Random(1).randbytes(3 << 20)
@@ -31,14 +26,13 @@ class CpTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.top = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="cairn-cp.", dir="/tmp")))
-        cls.top.chmod(0o755)
+        cls.top = cls.enterClassContext(scratch_directory("/tmp"))
         (cls.top / "mount").mkdir()
         cluster = Cluster(cls.top / "cluster", cls.binaries)
-        cls.addClassCleanup(cluster.cairn, "down")
         # With so long a term, waiting for the lease of a stopped client ends in an error.
-        cluster.cairn("up", "--mount", cls.top / "mount", "--master-flag=--session-lease-ms=600000")
-        master = (cluster.directory / "run/master.address").read_text().strip()
+        cls.enterClassContext(cluster.running("--mount", cls.top / "mount",
+                                              "--master-flag=--session-lease-ms=600000"))
+        master = cluster.masters()
         cls.cairn = [str(shutil.copy(cls.binaries / "cairn", cls.top)), "--master", master]
 
     def setUp(self) -> None:
@@ -66,10 +60,7 @@ class CpTest(unittest.TestCase):
         return self.finish(self.start("cp", *arguments, **options), code, says).decode().splitlines()
 
     def wait_for(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while not condition():
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.005)
+        self.assertTrue(wait_until(condition, PATIENCE_S, 0.005))
 
     def feed(self, process: subprocess.Popen[bytes]) -> None:
         """Returns when the process has read most of CONTENT."""

@@ -3,7 +3,7 @@
 import os
 import stat
 
-from cluster import run
+from harness import run
 
 NAMES = ["a", "b", "c.o", "d e", "[f]", "é", "\udcff\n"]
 PATTERNS = ["a", "/a", "b/", "*.o", "a/b", "**/a", "/b/**", "a/***", "a**o", "?", "*/", "[ab]/*", r"\[f]",

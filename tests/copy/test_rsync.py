@@ -7,8 +7,7 @@ import shutil
 import subprocess
 
 import pytest
-from cluster import attempt, run, wait_until
-from history import MIB
+from harness import MIB, attempt, run, wait_until
 from random_trees import NAMES, PATTERNS, SEEDS, below, change_tree, described
 
 

@@ -6,12 +6,10 @@ import random
 import shutil
 import stat
 import subprocess
-import tempfile
 from pathlib import Path
 
 import pytest
-from cluster import attempt, run, wait_until
-from history import MIB
+from harness import MIB, attempt, run, scratch_directory, wait_until
 from random_trees import PATTERNS, SEEDS, below, change_tree, described
 
 USER = ["setpriv", "--reuid=1", "--regid=1", "--groups=7"]
@@ -24,10 +22,9 @@ SOURCES = [["one/"], ["one/"], ["one"], ["one/", "two/"], ["two", "one/"], ["one
 @pytest.fixture(scope="module")
 def public(site):
     """A directory that an ordinary user can reach, with the program."""
-    with tempfile.TemporaryDirectory() as name:
-        os.chmod(name, 0o755)
-        shutil.copy(site.binaries / "cairn", name)
-        yield Path(name)
+    with scratch_directory() as folder:
+        shutil.copy(site.binaries / "cairn", folder)
+        yield folder
 
 
 def grow(top, dice, flags, user):

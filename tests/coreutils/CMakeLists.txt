@@ -1,3 +1,2 @@
-# The file commands against GNU's. The long form: python3 tests/coreutils --cases 2000
-add_test(NAME coreutils_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/__main__.py $<TARGET_FILE:cairn>)
-set_tests_properties(coreutils_test PROPERTIES TIMEOUT 400 SKIP_RETURN_CODE 77 LABELS "cluster;fuse")
+# The file commands against GNU's. The long form: tests/with-harness python3 tests/coreutils --cases 2000
+cairn_python_test(coreutils_test __main__.py ARGS $<TARGET_FILE:cairn> TIMEOUT 400 LABELS cluster fuse)

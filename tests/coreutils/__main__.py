@@ -13,18 +13,14 @@ import random
 import shutil
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
-
-import copy_cases  # noqa: E402
-import list_cases  # noqa: E402
-import name_cases  # noqa: E402
-import trees  # noqa: E402
-from cases import Operand  # noqa: E402
-from cluster import SKIPPED, Cluster, enter_namespaces, run  # noqa: E402
+import copy_cases
+import list_cases
+import name_cases
+import trees
+from cases import Operand
+from harness import Cluster, enter_namespaces, run, scratch_directory, skip
 
 GENERATORS = {
     "cp-in": copy_cases.upload,
@@ -111,7 +107,7 @@ def compare(generator: str, options: argparse.Namespace, directory: Path, cairn:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python3 tests/coreutils", description=__doc__)
+    parser = argparse.ArgumentParser(prog="tests/with-harness python3 tests/coreutils", description=__doc__)
     parser.add_argument("cairn", type=Path, nargs="?", help="the program, with the daemons beside it",
                         default=os.environ.get("CAIRN_BIN_DIR", "build/release/bin") + "/cairn")
     parser.add_argument("--cases", type=int, default=os.environ.get("CAIRN_COREUTILS_CASES", 25),
@@ -122,28 +118,20 @@ def main() -> int:
     parser.add_argument("--trees", action="store_true", help="print the initial tree with each difference")
     options = parser.parse_args()
     if REFERENCE not in run("mv", "--version"):
-        print(f"skipped: the reference is {REFERENCE}")
-        return SKIPPED
+        skip(f"the reference is {REFERENCE}")
     enter_namespaces()
     os.umask(0o022)
-    with tempfile.TemporaryDirectory(prefix="cairn-coreutils.", dir="/tmp") as temporary:
-        top = Path(temporary)
-        top.chmod(0o755)
+    with scratch_directory("/tmp") as top:
         cluster = Cluster(top / "cluster", options.cairn.parent.resolve())
         mount = str(top / "mount")
         os.mkdir(mount)
-        try:
-            cluster.cairn("up", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1",
-                          "--mount", mount)
-            master = (cluster.directory / "run/master.address").read_text().strip()
+        with cluster.running("--chunkservers=1", "--policy=replicas=1,write_quorum=1", "--mount", mount):
             # A copy, because the other users may have no access to the build directory.
-            cairn = [shutil.copy(cluster.binaries / "cairn", top), "--master", master]
+            cairn = [shutil.copy(cluster.binaries / "cairn", top), "--master", cluster.masters()]
             for mountpoint in ("", mount):
                 os.makedirs(f"{mountpoint}{top}/trees")
             different = sum(compare(generator, options, top / "trees", cairn, mount)
                             for generator in options.only or GENERATORS)
-        finally:
-            cluster.cairn("down")
     return 1 if different else 0
 
 

@@ -3,12 +3,10 @@
 import contextlib
 import json
 import os
-import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import run
-from history import MIB
+from harness import MIB, run
 
 READER = """import os, sys, time
 file = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECT)
@@ -75,13 +73,12 @@ def test_a_profile_shows_paths_programs_and_a_call_that_hangs(start):
         call = until("mkdir")
         assert call["program"] == "mkdir" and call["path"].endswith("/new")
         assert "the master" in call["waited_us"]
-        site.freeze("cs1"), site.freeze("cs2")
+        site.freeze("cs1", "cs2")
         file.write(b"6")
         with ThreadPoolExecutor() as threads:
             threads.submit(os.fsync, file)
             call = next(call for call in map(json.loads, process.stdout) if call["running"])
-            for server in ("cs1", "cs2"):
-                os.kill(site.pid(server), signal.SIGCONT)
+            site.thaw("cs1", "cs2")
         assert call["us"] >= 1e6 and call["waited_us"]
         site.cairn("mount", "restart", site.top.parent)
         assert "restarted" in process.communicate()[1]
@@ -121,7 +118,7 @@ def test_reads_prefer_the_clients_rack_then_its_zone(start):
         site.expect(lambda: sum(served()) - sum(before) >= 32 * MIB)
         return (served()[server] - before[server]) / (32 * MIB)
 
-    cat = site.binaries / "cairn", "--dir", site.directory, "cat", "/v/f"
+    cat = site.command("cat", "/v/f")
     mount = site.mount("near", "-o", "rack=a,zone=x")
     site.expect(lambda: share_of(0, "dd", f"if={mount}/v/f", "iflag=direct", "bs=1M", "status=none") > 0.9)
     site.expect(lambda: share_of(1, "env", "CAIRN_RACK=b", *cat) > 0.9)

@@ -3,7 +3,7 @@
 import json
 import time
 
-from cluster import attempt, run
+from harness import run
 
 
 def search(site, *arguments):
@@ -83,6 +83,5 @@ def test_removals_by_a_rename_or_after_a_move_are_found(start):
     for path, removed in expected.items():
         found = search(site, path, "--kind=removed", "--after=yesterday")
         assert [change["path"] for change in found] == removed
-    unclear = attempt(site.binaries / "cairn", "--dir", site.directory, "feed", "search", "/v/old",
-                      "--kind=removed")
+    unclear = site.attempt("feed", "search", "/v/old", "--kind=removed")
     assert "may have replaced a file: 1" in unclear.stderr

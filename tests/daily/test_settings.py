@@ -1,8 +1,7 @@
 """Settings change while the cluster runs, and a support bundle has every server's log."""
 
-from cluster import run
-from history import MIB
-from yard import Yard
+from harness import MIB, run
+from harness.disks import DiskCluster
 
 
 def in_force(site, name):
@@ -40,9 +39,8 @@ def test_settings_act_at_once_and_outlast_failovers_and_restarts(start):
     viewer = site.join("viewer", "admin", "--level=view")
     assert "operate" in site.as_identity(viewer, "config", "set", "sync-rate", "1").stderr
 
-    secrets = [site.cairn("token", "create", "--role=host", "--name=h", "--volume=v").strip(),
-               site.cairn("console", "login").split()[0], "PRIVATE KEY",
-               next(site.directory.rglob("admin-token")).read_text().strip()]
+    secrets = [site.token("host", "--name=h", "--volume=v"), site.cairn("console", "login").split()[0],
+               "PRIVATE KEY", next(site.directory.rglob("admin-token")).read_text().strip()]
     site.kill("cs4")
     bundle = site.scratch / "bundle"
     run(site.binaries / "cairn", "--master", site.masters(), "support-bundle", bundle)
@@ -73,18 +71,18 @@ def test_waiting_repairs_follow_new_settings(start):
 
 
 def test_a_line_of_a_file_is_named_and_a_reload_keeps_the_settings(namespaces, binaries, tmp_path):
-    class Configured(Yard):
+    class Configured(DiskCluster):
         def configure(self, server):
             path = super().configure(server)
             path.write_text(path.read_text() + "sync-rate = 9MiB/s\n")
             return path
 
-    with Configured.built(tmp_path, binaries, 1, "replicas=1", hdd1=100) as yard:
-        assert in_force(yard, "sync-rate") == [("9MiB/s", f"{yard.scratch}/cs2.toml:3")]
-        yard.cairn("config", "set", "scrub-rate", "5MiB/s")
-        yard.plug("cs2-hdd2", 100)
-        yard.reload("cs2")
-        yard.expect(lambda: len(yard.disks()) == 2 and scrub_rates(yard) == {5 * MIB})
-        (yard.directory / "log/cs2").unlink()  # like a server that logs to the journal
-        yard.cairn("support-bundle", tmp_path / "bundle")
+    with Configured.built(tmp_path, binaries, 1, "replicas=1", hdd1=100) as site:
+        assert in_force(site, "sync-rate") == [("9MiB/s", f"{site.scratch}/cs2.toml:3")]
+        site.cairn("config", "set", "scrub-rate", "5MiB/s")
+        site.plug("cs2-hdd2", 100)
+        site.reload("cs2")
+        site.expect(lambda: len(site.disks()) == 2 and scrub_rates(site) == {5 * MIB})
+        (site.directory / "log/cs2").unlink()  # like a server that logs to the journal
+        site.cairn("support-bundle", tmp_path / "bundle")
         assert "registered as cs2" in (tmp_path / "bundle/cs2.log").read_text()

@@ -3,179 +3,178 @@
 import os
 
 import pytest
-from cluster import attempt, run
-from history import MIB
+from harness import MIB, attempt, run
 
 
-def store(yard, *names):
-    yard.store(*names, size=12 * MIB)
-    yard.check()
+def store(site, *names):
+    site.store(*names, size=12 * MIB)
+    site.check()
     for name in names:
-        yard.wait_sealed(name)
+        site.wait_sealed(name)
 
 
-def copied(yard):
-    return int(yard.json("status")["repaired_bytes"])
+def copied(site):
+    return int(site.json("status")["repaired_bytes"])
 
 
-def remove(yard, server):
-    yard.cairn("server", "remove", server, "--force", "--reason=dead")
+def remove(site, server):
+    site.cairn("server", "remove", server, "--force", "--reason=dead")
 
 
-def log_says(yard, server, text):
-    yard.expect(lambda: text in (yard.directory / "log" / server).read_text())
+def log_says(site, server, text):
+    site.expect(lambda: text in (site.directory / "log" / server).read_text())
 
 
 @pytest.mark.parametrize("first", ["stays", "is adopted", "is removed"])
 def test_only_copies_survive_a_split(build, first):
-    yard = build(1, "replicas=1", hdd1=100, hdd2=100)
-    store(yard, "a")
-    yard.take("before")
-    yard.kill("cs2")
+    site = build(1, "replicas=1", hdd1=100, hdd2=100)
+    store(site, "a")
+    site.take("before")
+    site.kill("cs2")
     if first == "is removed":
-        remove(yard, "cs2")
-    yard.servers.update(cs3=["cs2-hdd1"], cs4=["cs2-hdd2"])
-    yard.start("cs3", *([] if first == "stays" else ["--adopt=cs2"]))
+        remove(site, "cs2")
+    site.servers.update(cs3=["cs2-hdd1"], cs4=["cs2-hdd2"])
+    site.start("cs3", *([] if first == "stays" else ["--adopt=cs2"]))
     if first == "stays":
-        yard.launch("cs4")
-        yard.says("restart that chunkserver with --adopt cs2")
-        yard.kill("cs4")
-    yard.start("cs4", "--adopt=cs2")
+        site.launch("cs4")
+        site.says("restart that chunkserver with --adopt cs2")
+        site.kill("cs4")
+    site.start("cs4", "--adopt=cs2")
     if first == "is adopted":
-        remove(yard, "cs2")
-    yard.wait_healthy()
-    yard.kill("cs4")
-    yard.start("cs4")
-    yard.wait_healthy()
-    yard.check()
-    yard.check(yard.top / ".snapshots/before")
-    assert copied(yard) == 0
-    yard.change("a", 0, bytes(range(256)) * 40000)
-    yard.check()
+        remove(site, "cs2")
+    site.wait_healthy()
+    site.kill("cs4")
+    site.start("cs4")
+    site.wait_healthy()
+    site.check()
+    site.check(site.top / ".snapshots/before")
+    assert copied(site) == 0
+    site.change("a", 0, bytes(range(256)) * 40000)
+    site.check()
 
 
 def test_a_server_with_disks_adopts_a_full_one_and_a_restore_follows(build):
-    yard = build(2, "replicas=1", hdd=100)
-    store(yard, "a", "b")
-    yard.back_up()
-    yard.kill("cs2", "cs3")
-    yard.leave_free("cs2-hdd", 0, "index/filler")
-    yard.servers["cs3"].insert(0, "cs2-hdd")
+    site = build(2, "replicas=1", hdd=100)
+    store(site, "a", "b")
+    site.back_up()
+    site.kill("cs2", "cs3")
+    site.leave_free("cs2-hdd", 0, "index/filler")
+    site.servers["cs3"].insert(0, "cs2-hdd")
     with pytest.raises(AssertionError, match="--adopt"):
-        yard.launch("cs3")
-    yard.start("cs3", "--adopt=cs2")
-    yard.expect(lambda: yard.holders("/v/a") | yard.holders("/v/b") == {"cs3"})
-    assert copied(yard) == 0
-    yard.kill("cs3")
-    yard.restore_metadata("master")
-    yard.start("cs3", "--adopt=cs2")
-    remove(yard, "cs2")
-    yard.expect(lambda: yard.holders("/v/a") | yard.holders("/v/b") == {"cs3"})
-    assert all(yard.read(name) == data for name, data in yard.files.items())
+        site.launch("cs3")
+    site.start("cs3", "--adopt=cs2")
+    site.expect(lambda: site.holders("/v/a") | site.holders("/v/b") == {"cs3"})
+    assert copied(site) == 0
+    site.kill("cs3")
+    site.restore_metadata("master")
+    site.start("cs3", "--adopt=cs2")
+    remove(site, "cs2")
+    site.expect(lambda: site.holders("/v/a") | site.holders("/v/b") == {"cs3"})
+    assert all(site.read(name) == data for name, data in site.files.items())
 
 
 def test_after_a_restore_the_former_server_can_forget_its_disk(build):
-    yard = build(2, "replicas=1", hdd1=100, hdd2=100)
-    yard.back_up()
-    yard.kill("cs2", "cs3")
-    yard.servers["cs2"].append(yard.servers["cs3"].pop())
-    yard.start("cs2", "--adopt=cs3")
-    yard.expect(lambda: "cs3-hdd2" in yard.disks())
-    uuid = yard.disks()["cs3-hdd2"]["disk_uuid"]
-    store(yard, "a")
-    yard.kill("cs2")
-    yard.restore_metadata("master")
-    for server in yard.servers:
-        yard.launch(server)
-    yard.says("is missing")
-    yard.cairn("disk", "forget", uuid)
-    yard.expect(lambda: "is missing" not in yard.cairn("status"))
+    site = build(2, "replicas=1", hdd1=100, hdd2=100)
+    site.back_up()
+    site.kill("cs2", "cs3")
+    site.servers["cs2"].append(site.servers["cs3"].pop())
+    site.start("cs2", "--adopt=cs3")
+    site.expect(lambda: "cs3-hdd2" in site.disks())
+    uuid = site.disks()["cs3-hdd2"]["disk_uuid"]
+    store(site, "a")
+    site.kill("cs2")
+    site.restore_metadata("master")
+    for server in site.servers:
+        site.launch(server)
+    site.says("is missing")
+    site.cairn("disk", "forget", uuid)
+    site.expect(lambda: "is missing" not in site.cairn("status"))
 
 
 @pytest.mark.parametrize("rotten", ["cs2-hdd", "cs3-hdd"])
 def test_two_replicas_in_one_server_count_once_and_the_intact_one_stays(build, rotten):
-    yard = build(2, "replicas=2,write_quorum=2", hdd=100)
-    store(yard, "a")
-    yard.kill("cs2", "cs3")
-    yard.rot(rotten, "a", 5000)
-    yard.servers["cs3"].append("cs2-hdd")
-    yard.start("cs3", "--adopt=cs2")
-    yard.expect(lambda: yard.chunks_on("hdd") <= 13)
-    yard.kill("cs3")
-    yard.start("cs3")
-    yard.expect(lambda: yard.chunks_on("hdd") == 12 == int(yard.json("status")["chunks_below_policy"]))
-    yard.check()
+    site = build(2, "replicas=2,write_quorum=2", hdd=100)
+    store(site, "a")
+    site.kill("cs2", "cs3")
+    site.rot(rotten, "a", 5000)
+    site.servers["cs3"].append("cs2-hdd")
+    site.start("cs3", "--adopt=cs2")
+    site.expect(lambda: site.chunks_on("hdd") <= 13)
+    site.kill("cs3")
+    site.start("cs3")
+    site.expect(lambda: site.chunks_on("hdd") == 12 == int(site.json("status")["chunks_below_policy"]))
+    site.check()
 
 
 def test_stale_and_deleted_replicas_do_not_count(build):
-    yard = build(3, "replicas=3", hdd=200)
-    store(yard, "a", "gone")
-    yard.kill("cs2")
-    yard.change("a", 0, b"newer")
-    os.truncate(yard.top / "gone", 0)
-    yard.files["gone"] = b""
-    yard.check()
-    yard.servers["cs5"] = ["cs2-hdd"]
-    yard.start("cs5", "--adopt=cs2")
-    remove(yard, "cs2")
-    yard.wait_healthy()
-    assert 0 < copied(yard) <= MIB
-    yard.kill("cs3", "cs4")
-    assert all(yard.read(name) == data for name, data in yard.files.items())
+    site = build(3, "replicas=3", hdd=200)
+    store(site, "a", "gone")
+    site.kill("cs2")
+    site.change("a", 0, b"newer")
+    os.truncate(site.top / "gone", 0)
+    site.files["gone"] = b""
+    site.check()
+    site.servers["cs5"] = ["cs2-hdd"]
+    site.start("cs5", "--adopt=cs2")
+    remove(site, "cs2")
+    site.wait_healthy()
+    assert 0 < copied(site) <= MIB
+    site.kill("cs3", "cs4")
+    assert all(site.read(name) == data for name, data in site.files.items())
 
 
 def test_fragments_count_again_even_if_too_few_were_left(build):
-    yard = build(3, "replicas=2", hdd=200)
-    store(yard, "a")
-    yard.cool("2+1")
-    yard.takes_at_most(1.7)
-    yard.kill("cs2", "cs3", "cs4")
+    site = build(3, "replicas=2", hdd=200)
+    store(site, "a")
+    site.cool("2+1")
+    site.takes_at_most(1.7)
+    site.kill("cs2", "cs3", "cs4")
     for dead, heir in ("cs2", "cs5"), ("cs3", "cs6"), ("cs4", "cs7"):
-        yard.servers[heir] = [f"{dead}-hdd"]
-        yard.start(heir, f"--adopt={dead}")
-        remove(yard, dead)
-    yard.wait_healthy()
-    yard.check()
-    assert copied(yard) == 0
+        site.servers[heir] = [f"{dead}-hdd"]
+        site.start(heir, f"--adopt={dead}")
+        remove(site, dead)
+    site.wait_healthy()
+    site.check()
+    assert copied(site) == 0
 
 
 def test_the_last_copy_of_an_open_chunk_is_kept_for_the_operator(build):
-    yard = build(1, "replicas=1", hdd=100)
+    site = build(1, "replicas=1", hdd=100)
     data = b"synced" * 1000
-    fd = os.open(yard.top / "a", os.O_WRONLY | os.O_CREAT)
+    fd = os.open(site.top / "a", os.O_WRONLY | os.O_CREAT)
     os.write(fd, data)
     os.fsync(fd)
-    yard.kill("cs2")
+    site.kill("cs2")
     os.close(fd)
-    yard.kill("mount")
-    yard.servers["cs3"] = ["cs2-hdd"]
-    yard.start("cs3", "--adopt=cs2")
-    remove(yard, "cs2")
-    losses = (yard.binaries / "cairn", "--dir", yard.directory, "loss", "list")
-    yard.expect(lambda: "a disk has left cs2" in attempt(*losses).stdout)
-    yard.cairn("loss", "accept", "--all", "--yes", "--reason=moved")
-    assert yard.read("a") == data
+    site.kill("mount")
+    site.servers["cs3"] = ["cs2-hdd"]
+    site.start("cs3", "--adopt=cs2")
+    remove(site, "cs2")
+    losses = site.command("loss", "list")
+    site.expect(lambda: "a disk has left cs2" in attempt(*losses).stdout)
+    site.cairn("loss", "accept", "--all", "--yes", "--reason=moved")
+    assert site.read("a") == data
 
 
 def test_a_clone_of_a_disk_in_use_is_not_adopted(build):
-    yard = build(1, "replicas=1", hdd=100)
-    store(yard, "a")
-    run("cp", "-a", yard.disk("cs2-hdd"), yard.disk("cs3-hdd"))
-    yard.servers["cs3"] = ["cs3-hdd"]
-    yard.launch("cs3", "--adopt=cs2")
-    log_says(yard, "cs3", "or with a copy of it")
-    assert len({(yard.disk(disk) / "IDENTITY").read_text() for disk in ("cs2-hdd", "cs3-hdd")}) == 1
+    site = build(1, "replicas=1", hdd=100)
+    store(site, "a")
+    run("cp", "-a", site.data("cs2-hdd"), site.data("cs3-hdd"))
+    site.servers["cs3"] = ["cs3-hdd"]
+    site.launch("cs3", "--adopt=cs2")
+    log_says(site, "cs3", "or with a copy of it")
+    assert len({(site.data(disk) / "IDENTITY").read_text() for disk in ("cs2-hdd", "cs3-hdd")}) == 1
 
 
 def test_a_secured_cluster_wants_the_former_identity_revoked(build):
-    yard = build(1, "replicas=1", hdd=100)
-    store(yard, "a")
-    yard.kill("cs2")
-    yard.start("cs2", "--identity", yard.join("old", "chunkserver"))
-    yard.kill("cs2")
-    yard.servers["cs3"] = ["cs2-hdd"]
-    yard.launch("cs3", "--adopt=cs2", "--identity", yard.join("new", "chunkserver"))
-    log_says(yard, "cs3", "cairn identity revoke old")
-    yard.cairn("identity", "revoke", "old")
-    yard.expect(lambda: yard.holders("/v/a") == {"cs3"})
-    yard.check()
+    site = build(1, "replicas=1", hdd=100)
+    store(site, "a")
+    site.kill("cs2")
+    site.start("cs2", "--identity", site.join("old", "chunkserver"))
+    site.kill("cs2")
+    site.servers["cs3"] = ["cs2-hdd"]
+    site.launch("cs3", "--adopt=cs2", "--identity", site.join("new", "chunkserver"))
+    log_says(site, "cs3", "cairn identity revoke old")
+    site.cairn("identity", "revoke", "old")
+    site.expect(lambda: site.holders("/v/a") == {"cs3"})
+    site.check()

@@ -1,3 +1,4 @@
 # File handles, overlayfs, unmounting, and the manual's NFS and Samba recipes.
-add_test(NAME export_test COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR} $<TARGET_FILE_DIR:cairn>)
-set_tests_properties(export_test PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77 LABELS "cluster;fuse")
+# Only handles_test.py needs no outside program. The two patterns divide the files by their first letter.
+cairn_python_test(export_handles_test __main__.py ARGS $<TARGET_FILE_DIR:cairn> -k "h*" TIMEOUT 600 LABELS cluster fuse)
+cairn_python_test(export_test __main__.py ARGS $<TARGET_FILE_DIR:cairn> -k "[!h]*" TIMEOUT 600 LABELS cluster fuse)

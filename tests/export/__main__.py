@@ -1,24 +1,17 @@
-"""Usage: python3 tests/export BIN_DIR [-k PATTERN]. Runs in network, mount and PID namespaces of its own."""
+#!/usr/bin/env python3
+"""Usage: tests/with-harness python3 tests/export BIN_DIR [-k PATTERN]. Runs in namespaces of its own."""
 
 import os
 import sys
 import unittest
-from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
+from harness import enter_namespaces, find_binaries
+from machine import private_machine
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 
-def main():
-    if len(sys.argv) < 2:
-        sys.exit(__doc__)
-    sys.dont_write_bytecode = True
-    sys.path.append(str(HERE.parent / "compat"))
-    from cluster import enter_namespaces
-    from machine import private_machine
-
-    enter_namespaces()
-    with private_machine(Path(os.environ.get("CAIRN_BIN_DIR", sys.argv[1])).resolve()):
-        unittest.main(None, argv=["export", "discover", str(HERE), "*_test.py", "-v", *sys.argv[2:]])
-
-
-main()
+if len(sys.argv) < 2:
+    sys.exit(__doc__)
+enter_namespaces()
+with private_machine(find_binaries(sys.argv[1])):
+    unittest.main(None, argv=["export", "discover", HERE, "*_test.py", "-v", *sys.argv[2:]])

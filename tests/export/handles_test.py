@@ -1,39 +1,22 @@
 """A file handle opens its own file or nothing."""
 
 import contextlib
-import ctypes
 import errno
 import os
 import shutil
-import struct
 
-from cluster import run
+from harness import run
+from harness.libc import handle_of, open_by_handle
 from machine import MountTest, shell
-
-LIBC = ctypes.CDLL(None, use_errno=True)
-AT_FDCWD = -100
-
-
-def checked(result):
-    if result < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return result
-
-
-def handle_of(path):
-    handle = ctypes.create_string_buffer(struct.pack("Ii", 128, 0), 136)
-    checked(LIBC.name_to_handle_at(AT_FDCWD, bytes(path), handle, ctypes.byref(ctypes.c_int()), 0))
-    return handle.raw
 
 
 @contextlib.contextmanager
-def opened(mount, handle, flags=os.O_RDONLY):
-    with contextlib.ExitStack() as descriptors:
-        root = os.open(mount, os.O_RDONLY)
-        descriptors.callback(os.close, root)
-        fd = checked(LIBC.open_by_handle_at(root, handle, flags))
-        descriptors.callback(os.close, fd)
+def opened(*arguments):
+    fd = open_by_handle(*arguments)
+    try:
         yield fd
+    finally:
+        os.close(fd)
 
 
 def read(mount, handle):

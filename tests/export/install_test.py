@@ -2,11 +2,11 @@
 
 import os
 import subprocess
-from pathlib import Path
 
+from harness import ROOT
 from machine import MountTest, shell
 
-SCRIPT = Path(__file__).resolve().parents[2] / "scripts/install-idle-servers"
+SCRIPT = ROOT / "scripts/install-idle-servers"
 MOCKS = {
     "apt-get": """
         echo installed new >>packages

@@ -7,7 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster import Cluster, attempt, run
+from harness import Cluster, attempt, run, scratch_directory, tmpfs
 
 ALICE, STAFF = 4201, 4250
 
@@ -24,23 +24,14 @@ def shell(script, directory, **identity):
 @contextlib.contextmanager
 def private_machine(binaries):
     os.umask(0o022)
-    with tempfile.TemporaryDirectory(prefix="cairn-export.") as scratch:
-        run("mount", "-t", "tmpfs", "-o", "mode=755,size=64g", "scratch", scratch)
-        try:
-            programs = Path(scratch, "bin")  # stays visible when a test covers /srv
-            programs.mkdir()
-            run("mount", "--bind", binaries, programs)
-            os.environ["PATH"] = f"{programs}:{os.environ['PATH']}:/usr/sbin"
-            MountTest.cluster = Cluster(Path(scratch, "cluster"), programs)
-            MountTest.cluster.cairn("up", "--console", "off")
-            MountTest.whole = MountTest.cluster.mount("whole")
-            yield
-        finally:
-            run("umount", "--lazy", scratch)  # the daemons end with the PID namespace
-
-
-def master_of(cluster):
-    return (cluster.directory / "run/master.address").read_text().strip()
+    with scratch_directory() as scratch, tmpfs(scratch, "mode=755,size=64g"):
+        programs = scratch / "bin"  # stays visible when a test covers /srv
+        run("mount", "--mkdir", "--bind", binaries, programs)
+        os.environ["PATH"] = f"{programs}:{os.environ['PATH']}:/usr/sbin"
+        MountTest.cluster = Cluster(scratch / "cluster", programs)
+        MountTest.cluster.cairn("up", "--console", "off")  # the daemons end with the PID namespace
+        MountTest.whole = MountTest.cluster.mount("whole")
+        yield
 
 
 class MountTest(unittest.TestCase):
@@ -52,7 +43,7 @@ class MountTest(unittest.TestCase):
     def setUp(self):
         self.home = self.id()
         self.remote = self.whole / self.home
-        self.local = self.cluster.directory.parent / self.home
+        self.local = self.cluster.scratch / self.home
         self.remote.mkdir()
         self.local.mkdir()
 
@@ -64,7 +55,7 @@ class MountTest(unittest.TestCase):
 
     def mount(self, *options, cluster=None):
         path = Path(tempfile.mkdtemp(dir=self.local))
-        run("cairn-mount", master_of(cluster or self.cluster), path, "--log-file", f"{path}.log",
+        run("cairn-mount", (cluster or self.cluster).masters(), path, "--log-file", f"{path}.log",
             "--pid-file", f"{path}.pid", "-o", ",".join(["allow_other", *options]))
         self.addCleanup(attempt, "umount", "--lazy", "--no-canonicalize", path)
         return path

@@ -3,7 +3,7 @@
 import os
 import struct
 
-from cluster import attempt, run
+from harness import attempt, run
 from machine import ALICE, MountTest, shell
 
 AS_ALICE = {"user": ALICE, "group": ALICE, "extra_groups": []}

@@ -9,11 +9,11 @@ import socket
 import subprocess
 from pathlib import Path
 
-from cluster import attempt, run, wait_until
+from harness import ROOT, attempt, run, wait_until
 from libnfs import NfsClient
-from machine import ALICE, STAFF, MountTest, master_of, shell
+from machine import ALICE, STAFF, MountTest, shell
 
-MANUAL = (Path(__file__).resolve().parents[2] / "docs/operations/exporting.md").read_text()
+MANUAL = (ROOT / "docs/operations/mounting.md").read_text()
 EXPORT = "/srv/cairn"
 DATA = random.Random(1).randbytes(300_000)
 
@@ -54,7 +54,7 @@ class ServerTest(MountTest):
         self.addCleanup(run, "umount", "--no-mtab", "--lazy", path)
 
     def mount_export(self):
-        shell(recipe("mkdir -p /srv").replace("m1.example:9400", master_of(self.cluster)), "/")
+        shell(recipe("mkdir -p /srv").replace("m1.example:9400", self.cluster.masters()), "/")
 
     def configure(self, path):
         Path(path).write_text(recipe(f"# {path}"))

@@ -1,26 +1,15 @@
 """`cairn umount` returns after the mount's write-back, or says why not."""
 
-import contextlib
 import os
 import signal
 import subprocess
 from pathlib import Path
 
-from cluster import attempt, run, wait_until
+from harness import attempt, run, wait_until
 from machine import MountTest
 
 
 class Umount(MountTest):
-    @contextlib.contextmanager
-    def stopped(self, *servers):
-        for pid in servers:
-            self.cluster.freeze(pid)
-        try:
-            yield
-        finally:
-            for pid in servers:
-                os.kill(pid, signal.SIGCONT)
-
     def start_umount(self, mount):
         """Returns the command once the mount is gone, and checks that it still waits."""
         command = subprocess.Popen(["cairn", "umount", mount], stderr=subprocess.PIPE, text=True)
@@ -36,7 +25,7 @@ class Umount(MountTest):
     def test_waits_for_the_disks(self):
         mount = self.mount()
         (mount / self.home / "f").write_text("closed, not synced")
-        with self.stopped(self.cluster.pid("cs1"), self.cluster.pid("cs2")):
+        with self.cluster.paused("cs1", "cs2"):
             command = self.start_umount(mount)
             successor = self.mount()  # usually gets the same device number
         self.assertEqual((command.communicate()[1], command.returncode), ("", 0))
@@ -47,7 +36,7 @@ class Umount(MountTest):
         cluster = self.new_cluster("own")  # other tests would wait for the dead mount's leases
         mount = self.mount(cluster=cluster)
         (mount / "f").write_text("closed, not synced")
-        with self.stopped(cluster.pid("cs1")):
+        with cluster.paused("cs1"):
             command = self.start_umount(mount)
             os.kill(int(Path(f"{mount}.pid").read_text()), signal.SIGKILL)
         self.assertIn("died before it had written back", command.communicate()[1])
@@ -55,8 +44,7 @@ class Umount(MountTest):
     def test_reports_a_failed_sync(self):
         mount = self.mount("write_timeout_ms=200")
         (mount / self.home / "d").mkdir()
-        self.cluster.freeze("master")
-        self.addCleanup(os.kill, self.cluster.pid("master"), signal.SIGCONT)
+        self.enterContext(self.cluster.paused("master"))
         self.assertIn("its last sync failed", self.umount(mount))
 
     def test_waits_only_at_the_last_mount_point(self):

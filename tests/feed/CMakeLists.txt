@@ -1,2 +1,1 @@
-add_test(NAME feed_watch_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/watch_test.py $<TARGET_FILE_DIR:cairn>)
-set_tests_properties(feed_watch_test PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77 LABELS cluster)
+cairn_python_test(feed_watch_test watch_test.py TIMEOUT 300 LABELS cluster)

@@ -8,24 +8,16 @@ import os
 import random
 import signal
 import subprocess
-import sys
-import urllib.request
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import Secured, attempt, main, require, run, wait_until  # noqa: E402
+from harness import Cluster, main, require, run, wait_until
 
 EXIT_USAGE, EXIT_EXPIRED = 2, 9
 Tree = dict[str, tuple[int, int, int]]  # path -> inode, mode, size
 
 
-def line(cluster: Secured, *arguments: str) -> list[str | Path]:
-    return [cluster.binaries / "cairn", "--dir", cluster.directory, *arguments]
-
-
-def now(cluster: Secured, path: str = "/a") -> str:
+def now(cluster: Cluster, path: str = "/a") -> str:
     return cluster.cairn("feed", "cursor", path).strip()
 
 
@@ -60,7 +52,7 @@ def within(path: str, top: str) -> bool:
 class Follower:
     """Keeps a tree by the feed."""
 
-    def __init__(self, cluster: Secured, top: str) -> None:
+    def __init__(self, cluster: Cluster, top: str) -> None:
         self.cluster, self.top = cluster, top
         self.cursor, self.tree = now(cluster, top), listing(top)
 
@@ -102,7 +94,7 @@ def churn(seed: int) -> None:
                     (os.rmdir if path.is_dir() else os.unlink)(path)
 
 
-def start(cluster: Secured) -> None:
+def start(cluster: Cluster) -> None:
     cluster.cairn("up", "--open", "--metrics", "--no-mount", "--master-flag=--session-lease-ms=3000")
     os.chdir(cluster.directory)
     for volume, mount in (("a", "one"), ("b", "two")):
@@ -113,7 +105,7 @@ def start(cluster: Secured) -> None:
         cluster.cairn("feed", "enable", volume)
 
 
-def each_kind_of_change_is_told(cluster: Secured) -> None:
+def each_kind_of_change_is_told(cluster: Cluster) -> None:
     file = Path("one/a/d/f")
     file.parent.mkdir()
     cluster.cairn("policy", "set", "/a/d", "trash=1d")
@@ -136,7 +128,7 @@ def each_kind_of_change_is_told(cluster: Secured) -> None:
     require_changes(cluster.cairn(*watch("/", "oldest")))
 
 
-def a_rebuilt_tree_equals_the_real_one(cluster: Secured) -> None:
+def a_rebuilt_tree_equals_the_real_one(cluster: Cluster) -> None:
     follower = Follower(cluster, "/a")
     for seed in (1, 2):
         churn(seed)
@@ -147,7 +139,7 @@ def a_rebuilt_tree_equals_the_real_one(cluster: Secured) -> None:
         cluster.cairn("snapshot", "create", "/a", f"s{seed}")
 
 
-def restores_and_receives_are_told(cluster: Secured) -> None:
+def restores_and_receives_are_told(cluster: Cluster) -> None:
     source, target = Follower(cluster, "/a"), Follower(cluster, "/b")
     os.rename("one/a/e", "one/a/moved")
     Path("one/a/clone1").write_text("else")  # of the same size
@@ -161,7 +153,7 @@ def restores_and_receives_are_told(cluster: Secured) -> None:
     cluster.cairn("fsck")
 
 
-def a_transaction_is_told_whole_or_not_at_all(cluster: Secured) -> None:
+def a_transaction_is_told_whole_or_not_at_all(cluster: Cluster) -> None:
     since, steps = now(cluster), "mkdir /a/t\nput /a/t/f one\nrename /a/t /a/u\nput /a/u/f two\n"
     Path("script").write_text(steps + "require-absent /a/u\n")
     cluster.require_refusal("exists", "transaction", "script")
@@ -172,7 +164,7 @@ def a_transaction_is_told_whole_or_not_at_all(cluster: Secured) -> None:
                     "created /a/t", "created /a/t/f", "renamed /a/u", "created /a/u/f")
 
 
-def reading_passes_pages_without_a_match(cluster: Secured) -> None:
+def reading_passes_pages_without_a_match(cluster: Cluster) -> None:
     since = now(cluster)
     for seconds in range(1100):
         os.utime("one/a/e", (seconds, seconds))
@@ -181,7 +173,7 @@ def reading_passes_pages_without_a_match(cluster: Secured) -> None:
     require(len(parse(cluster.cairn(*watch("/a", since)))) == 1101, "changes are lost or repeated")
 
 
-def a_user_sees_only_what_it_could_list(cluster: Secured) -> None:
+def a_user_sees_only_what_it_could_list(cluster: Cluster) -> None:
     for name in ("private", "shared"):
         Path("one/a", name).mkdir(0o700)
     run("setfacl", "-m", "u:1600:rx", "one/a/shared")
@@ -200,7 +192,7 @@ def a_user_sees_only_what_it_could_list(cluster: Secured) -> None:
     require("128" in cluster.as_user(1600, "feed", "enable", "/a", "--max-size", "128M").stdout, "refused")
 
 
-def names_stay_text(cluster: Secured) -> None:
+def names_stay_text(cluster: Cluster) -> None:
     since, path = now(cluster), b"/a/\x1b[2J\n\xff"
     os.mkdir(b"one" + path)
     os.rmdir(b"one" + path)
@@ -209,20 +201,20 @@ def names_stay_text(cluster: Secured) -> None:
     require(text.count("\n") == 2 and "\x1b" not in text, text)
 
 
-def bad_input_is_refused(cluster: Secured) -> None:
+def bad_input_is_refused(cluster: Cluster) -> None:
     for reason, *arguments in (["not a cursor", *watch("/a", now(cluster)[:-1])],
                                ["needs a cursor", *watch("/a", "")],
                                ["snapshots have no", "watch", "/a/.snapshots/s1"],
                                ["whole volume", "feed", "disable", "/a/e"],
                                ["between", "feed", "enable", "/a", "--max-size", "1K"],
                                ["--max-age", "feed", "enable", "/a", "--max-age", "0"]):
-        require_exit(attempt(*line(cluster, *arguments)), EXIT_USAGE, reason)
+        require_exit(cluster.attempt(*arguments), EXIT_USAGE, reason)
     cluster.require_refusal("no such file", "watch", "/a/absent")
     cluster.require_refusal("no such file", *watch("/absent", now(cluster)))
-    require_exit(attempt(*line(cluster, *watch("/b", now(cluster)))), EXIT_EXPIRED, "another volume")
+    require_exit(cluster.attempt(*watch("/b", now(cluster))), EXIT_EXPIRED, "another volume")
 
 
-def a_watcher_outlives_the_master_and_a_writer(cluster: Secured) -> None:
+def a_watcher_outlives_the_master_and_a_writer(cluster: Cluster) -> None:
     since, output = now(cluster), Path("watched")
 
     def await_size(path: str, size: int) -> None:
@@ -231,7 +223,7 @@ def a_watcher_outlives_the_master_and_a_writer(cluster: Secured) -> None:
                 f"{path} never had {size} bytes")
 
     with open(output, "w") as sink:
-        watcher = subprocess.Popen(line(cluster, "watch", "/a", "--json", "--since", since), stdout=sink)
+        watcher = subprocess.Popen(cluster.command("watch", "/a", "--json", "--since", since), stdout=sink)
     os.mkdir("one/a/begun")
     await_size("/a/begun", 0)
     cluster.kill("master")
@@ -251,35 +243,31 @@ def a_watcher_outlives_the_master_and_a_writer(cluster: Secured) -> None:
     require(cluster.cairn(*watch("/a", since)).startswith(output.read_text()), "a second reading differs")
 
 
-def status_shows_the_feeds(cluster: Secured) -> None:
+def status_shows_the_feeds(cluster: Cluster) -> None:
     listed = {feed["volume"]: feed["changes"] for feed in cluster.json("feed", "status")["feeds"]}
     shown = {feed["volume"]: int(feed["changes"]) for feed in cluster.json("status")["feeds"]}
     require(listed == shown and listed["/b"] == len(parse(cluster.cairn(*watch("/b", "oldest")))), str(shown))
-    parts = json.loads(Path("cluster.json").read_text())["parts"]
-    address = next(part["metrics"] for part in parts if part["name"] == "master")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{address}/metrics") as page:
-        require(f'feed_changes_total{{volume="b"}} {listed["/b"]}\n' in page.read().decode(), "no metric")
+    require(f'feed_changes_total{{volume="b"}} {listed["/b"]}\n' in cluster.metrics(), "no metric")
     cluster.cairn("volume", "create", "c")
     cluster.cairn("feed", "enable", "/c")
     cluster.cairn("volume", "remove", "c")
     require("Change feeds: 3" in cluster.cairn("status"), "a feed outlives its volume")
 
 
-def cursors_expire(cluster: Secured) -> None:
+def cursors_expire(cluster: Cluster) -> None:
     since = cluster.json("feed", "enable", "/b", "--max-age", "1s")["oldest_cursor"]
     require(wait_until(lambda: cluster.json("feed", "status", "/b")["feeds"][0]["bytes"] == 0), "none aged")
-    require_exit(attempt(*line(cluster, *watch("/b", since))), EXIT_EXPIRED, "limits")
-    require_exit(attempt(*line(cluster, *watch("/b/removed", since))), EXIT_EXPIRED, "limits")
+    require_exit(cluster.attempt(*watch("/b", since)), EXIT_EXPIRED, "limits")
+    require_exit(cluster.attempt(*watch("/b/removed", since)), EXIT_EXPIRED, "limits")
     since = now(cluster, "/b")
     for action in ("disable", "enable"):
         cluster.cairn("feed", action, "/b")
-        require_exit(attempt(*line(cluster, *watch("/b", since))), EXIT_EXPIRED, "disabled")
+        require_exit(cluster.attempt(*watch("/b", since)), EXIT_EXPIRED, "disabled")
     since = now(cluster)
     cluster.cairn("down", "--only", "master")
     run(cluster.binaries / "cairn-master", "--data", "data/master", "--accept-rollback")
     cluster.cairn("up", "--only", "master")
-    require_exit(attempt(*line(cluster, *watch("/a", since))), EXIT_EXPIRED, "restored")
+    require_exit(cluster.attempt(*watch("/a", since)), EXIT_EXPIRED, "restored")
     os.rmdir("one/a/begun")
     require_changes(cluster.cairn(*watch("/a", "oldest")), "removed /a/begun")
 

@@ -1,6 +1,5 @@
 """What programs that detach owe to their callers, and the mount to mount(8), umount(8) and automount(8)."""
 
-import contextlib
 import os
 import select
 import shutil
@@ -10,9 +9,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from cluster import Cluster, attempt, run, wait_until
+from harness import ROOT, Cluster, attempt, run, wait_until
 
-SCRIPTS = Path(__file__).parents[2] / "scripts"
+SCRIPTS = ROOT / "scripts"
 
 
 @pytest.fixture(scope="module")
@@ -58,15 +57,6 @@ def mount(cluster, place, options="defaults"):
 
 def is_mounted(place):
     return str(place).replace(" ", r"\040") + " fuse.cairn " in Path("/proc/self/mounts").read_text()
-
-
-@contextlib.contextmanager
-def frozen(cluster, pid):
-    cluster.freeze(pid)
-    try:
-        yield
-    finally:
-        os.kill(pid, signal.SIGCONT)
 
 
 def collect(command, channel=os.pipe):
@@ -151,7 +141,7 @@ def test_the_mount_is_made_from_the_callers_process_group(cluster, place):
 def test_umount_waits_for_the_last_sync(cluster, place):
     mount(cluster, place, "write_timeout_ms=60000")
     (place / "last").write_text("unsynced")
-    with frozen(cluster, cluster.pid("cs1")):
+    with cluster.paused("cs1"):
         umount = subprocess.Popen(["umount", place])
         assert wait_until(lambda: not is_mounted(place))
         pytest.raises(subprocess.TimeoutExpired, umount.wait, 0.5)
@@ -162,7 +152,7 @@ def test_umount_waits_for_the_last_sync(cluster, place):
 def test_umount_ends_without_servers(cluster, place):
     mount(cluster, place, "hard,write_timeout_ms=1000")
     (place / "cut off").write_text("unsynced")
-    with frozen(cluster, cluster.pid("cs1")):
+    with cluster.paused("cs1"):
         assert collect(["umount", place]) == ""
 
 
@@ -179,7 +169,7 @@ def test_umount_treats_busy_bound_and_dead_mounts_as_without_a_helper(cluster, p
 @pytest.mark.parametrize("flags", ["-c", "-cl"])
 def test_umount_does_not_look_at_a_mount_that_hangs(cluster, place, flags):
     inside = place / "unknown"
-    with frozen(cluster, mount(cluster, place)):
+    with cluster.paused(mount(cluster, place)):
         run("env", f"PWD={inside}", f"PATH={inside}", shutil.which("umount"), flags, place)
     assert not is_mounted(place)
 

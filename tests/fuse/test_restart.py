@@ -14,16 +14,14 @@ import sqlite3
 import stat
 import subprocess
 import urllib.request
-from pathlib import Path
 
 import pytest
-from cluster import attempt, run, wait_until
-from history import MIB, History
+from harness import MIB, ROOT, VolumeCluster, attempt, run, wait_until
 
 RESTARTS = 100 if os.environ.get("CAIRN_UNSAMPLED") else 20
 
 
-class Mounts(History):
+class Mounts(VolumeCluster):
     """`top` and `other` show the same volume."""
 
     def restart(self, *options):
@@ -137,7 +135,7 @@ def remount(mounts, tmp_path, monkeypatch):
     """Runs mount(8) with the helper installed, and with tmp_path/fstab."""
     (tmp_path / "fstab").touch()
     (tmp_path / "sbin").mkdir()
-    shutil.copy(Path(__file__).parents[2] / "scripts/mount.fuse.cairn", tmp_path / "sbin")
+    shutil.copy(ROOT / "scripts/mount.fuse.cairn", tmp_path / "sbin")
     monkeypatch.setenv("CAIRN_MOUNT", str(mounts.binaries / "cairn-mount"))
     monkeypatch.setenv("CAIRN_MOUNT_LOG", str(tmp_path / "log"))
     run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir={tmp_path}/sbin:/sbin", "/sbin")

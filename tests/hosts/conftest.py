@@ -1,10 +1,9 @@
 """A local cluster without a mount, for each test."""
 
 import contextlib
-import shutil
 
 import pytest
-from cluster import Cluster, attempt
+from harness import Cluster, need_etcd
 
 
 @pytest.fixture
@@ -13,15 +12,12 @@ def start(namespaces, binaries, tmp_path):
     cluster = Cluster(tmp_path, binaries)
 
     def started(*options):
-        if "--masters=3" in options and not shutil.which("etcd"):
-            pytest.skip("several masters need etcd")
+        if "--masters=3" in options:
+            need_etcd(pytest.skip)
         cluster.cairn("up", "--no-mount", "--master-flag=--session-lease-ms=4000", *options)
         return cluster
 
     yield started
-    print(cluster.log_tails())
-    for point in attempt("findmnt", "-rno", "TARGET", "-t", "fuse.cairn").stdout.split():
-        if point.startswith(f"{tmp_path}/"):
-            attempt("umount", "-lci", point)
+    cluster.detach_mounts()
     with contextlib.suppress(AssertionError):
         cluster.cairn("down")

@@ -4,7 +4,7 @@ import subprocess
 import time
 
 import pytest
-from cluster import attempt, run, wait_until
+from harness import attempt, run, wait_until
 
 REMOVALS = ['sed -i s/1/2/ "$0"', 'rm "$0"', 'mv "$0" "$0~"; echo new >"$0"; rm "$0~"']
 

@@ -9,7 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import run
+from harness import run
 
 SECONDS = 600 if os.environ.get("CAIRN_LONG_TESTS") else 12
 PROGRAMS = {

@@ -7,13 +7,13 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from cluster import run, wait_until
-from three_hosts import FAKETIME
+from harness import fake_clock, run, wait_until
 
 
 def skewed(offset):
     """For the programs that start within."""
-    return mock.patch.dict(os.environ, [word.split("=") for word in [*FAKETIME[1:], f"FAKETIME={offset}"]])
+    return mock.patch.dict(os.environ,
+                           [word.split("=") for word in [*fake_clock()[1:], f"FAKETIME={offset}"]])
 
 
 def append(path):

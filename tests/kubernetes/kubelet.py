@@ -6,8 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from cluster import attempt, run, wait_until
-from csi import ROOT
+from harness import ROOT, attempt, run, wait_until
 
 TOOLS = Path(os.environ.get("CAIRN_KUBERNETES_BIN") or ROOT / "build/kubernetes/bin")
 IMAGE = ROOT / "build/release/cairn-image.tar"

@@ -6,10 +6,9 @@ import re
 import zlib
 
 import pytest
-from cluster import wait_until
-from csi import FILES, MIB, Plugin
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
-from history import History
+from harness import MIB, VolumeCluster, wait_until
+from harness.csi import FILES, Plugin
 from kubelet import TOOLS, Node
 
 APPEND = """umask 007; exec 3>> log
@@ -43,8 +42,8 @@ def test_our_declarations_agree_with_the_kubelets():
 @pytest.fixture(scope="module")
 def node(namespaces, binaries, tmp_path_factory):
     with Node(tmp_path_factory.mktemp("node")).running() as made, \
-            History.started(tmp_path_factory.mktemp("site"), binaries, "--masters=3") as made.site:
-        token = made.site.cairn("token", "create", "--role=host", "--volume=v", "--provisioner").strip()
+            VolumeCluster.started(tmp_path_factory.mktemp("site"), binaries, "--masters=3") as made.site:
+        token = made.site.token("host", "--volume=v", "--provisioner")
         made.helm("install", "--set", f"image={made.image},token={token},volume=v",
                   "--set-string", "sidecars.provisioner=,sidecars.resizer=")
         socket = made.folder / "controller"

@@ -8,16 +8,14 @@ import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from urllib.request import urlopen
 
 import pytest
-from cluster import run, wait_until
-from history import History
+from harness import VolumeCluster, run, wait_until
 
 
 @pytest.fixture(scope="module")
 def site(namespaces, binaries, tmp_path_factory):
-    with History.started(tmp_path_factory.mktemp("daemons"), binaries, "--metrics", "--s3") as made:
+    with VolumeCluster.started(tmp_path_factory.mktemp("daemons"), binaries, "--metrics", "--s3") as made:
         yield made
 
 
@@ -26,10 +24,7 @@ def test_only_a_lasting_token_for_many_machines_is_reported_as_it_runs_out(site)
         return "".join(re.findall(r"join token \w+ (.*?):", site.cairn("status")))
 
     def gauge():
-        groups = json.loads((site.directory / "run/metrics-targets.json").read_text())
-        address = next(each["targets"][0] for each in groups if each["labels"]["part"].startswith("master"))
-        with urlopen(f"http://{address}/metrics") as page:
-            return re.findall(rb"(?m)^cairn_master_tokens_running_out (\d+)", page.read())
+        return re.findall(rb"(?m)^cairn_master_tokens_running_out (\d+)", site.metrics().encode())
 
     for options, joins, shown in (("", 1, ""), ("--expires=7d", 1, ""), ("--uses=2", 2, ""),
                                   ("--provisioner", 1, ""), ("--uses=3 --expires=365d", 1, ""),
@@ -37,7 +32,7 @@ def test_only_a_lasting_token_for_many_machines_is_reported_as_it_runs_out(site)
                                   ("--uses=2 --expires=365d", 2, "is used up"),
                                   ("--uses=9 --expires=7d", 0, "expires within 7 days"),
                                   ("--uses=9 --expires=1s --provisioner", 0, "has expired")):
-        token = site.cairn("token", "create", "--role=host", *options.split()).strip()
+        token = site.token("host", *options.split())
         for _ in range(joins):
             site.cairn("join", token, "--identity", site.scratch / os.urandom(4).hex())
         assert wait_until(lambda: notes() == shown, 20), options

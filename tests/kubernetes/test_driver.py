@@ -11,17 +11,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from cluster import attempt, run, wait_until
-from csi import MIB, SHARED, Plugin, outcome
-from history import History
+from harness import MIB, VolumeCluster, attempt, run, wait_until
+from harness.csi import SHARED, Plugin, outcome
 
 
 class Part(Plugin):
     def __init__(self, site, part, identity="node"):
         super().__init__(site.scratch / f"{part}-{identity}.sock")
         self.site, self.part = site, part
-        self.flags = ["--socket", self.socket, "--state", site.scratch / "state", "--volume=v",
-                      "--identity", site.scratch / identity, "--node-name=n"]
+        self.flags = ["--socket", self.socket, "--state", site.scratch / "state", "--volume=v", "--identity",
+                      site.scratch / f"identity-{identity}", "--node-name=n"]
         self.start()
 
     def start(self, binaries=None):
@@ -37,11 +36,7 @@ class Part(Plugin):
         self.start(binaries)
 
 
-class Site(History):
-    def join(self, name, *options):
-        token = self.cairn("token", "create", "--role=host", *options).strip()
-        self.cairn("join", token, "--identity", self.scratch / name)
-
+class Site(VolumeCluster):
     def publish(self, volume, name, capability=SHARED, **fields):
         target = self.scratch / "pods" / name
         for _ in range(2):
@@ -76,7 +71,7 @@ def running(namespaces, binaries, tmp_path_factory):
     with Site.started(tmp_path_factory.mktemp("csi"), binaries) as site:
         (site.scratch / "pods").mkdir()
         site.cairn("volume", "create", "other")
-        site.join("node", "--volume=v", "--provisioner")
+        site.join("node", "host", "--volume=v", "--provisioner")
         site.controller, site.node, site.keeper = (Part(site, p) for p in ("controller", "node", "mount"))
         yield site
         for part in (site.controller, site.node, site.keeper):
@@ -128,7 +123,7 @@ def test_a_wrong_parameter_or_identity_is_named_and_leaves_nothing(site):
                               ("volume", "other", "'other'"), ("volume", "v/..", "'v/..'"),
                               ("storage_class", "sdd", "no room for storage_class=sdd")):
         assert shown in outcome(site.controller.create, "wrong", **{key: value})
-    site.join("plain", "--all-volumes")
+    site.join("plain", "host", "--all-volumes")
     plain = Part(site, "controller", "plain")
     assert "--provisioner" in outcome(plain.create, "wrong")
     plain.process.kill()
@@ -313,7 +308,7 @@ def test_publishing_again_with_other_flags_is_refused(site):
 def test_the_mount_starts_from_a_noexec_file_system(site, tmp_path, below):
     run("mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", tmp_path)
     line = [site.binaries / "cairn-csi", "mount", "--state", tmp_path / below,
-            "--identity", site.scratch / "node"]
+            "--identity", site.scratch / "identity-node"]
     try:
         for _ in range(2):
             with subprocess.Popen(line) as keeper:
@@ -328,12 +323,9 @@ def test_the_mount_starts_from_a_noexec_file_system(site, tmp_path, below):
 
 def test_a_probe_that_times_out_leaves_no_zombie(site):
     top = site.publish(site.controller.create("probed"), "probed")
-    site.freeze(site.mount_pid())
-    try:
+    with site.paused(site.mount_pid()):
         with ThreadPoolExecutor() as pool:
             assert all(each.volume_condition.abnormal for each in pool.map(site.stats, [top] * 5))
-    finally:
-        os.kill(site.mount_pid(), signal.SIGCONT)
     assert wait_until(lambda: not attempt("pgrep", "-P", str(site.node.process.pid)).stdout, 20)
 
 

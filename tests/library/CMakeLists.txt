@@ -7,6 +7,5 @@ set_target_properties(c_api_test PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BIN
 # Python cannot load a sanitized library. scripts/sanitize runs the release's script with a sanitized c_api_test.
 if(NOT CAIRN_SANITIZE)
   add_dependencies(c_api_test cairn cairn-master cairn-chunkserver cairn-mount)
-  add_test(NAME library_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/library_test.py $<TARGET_FILE:c_api_test>)
-  set_tests_properties(library_test PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77 LABELS cluster)
+  cairn_python_test(library_test library_test.py ARGS $<TARGET_FILE:c_api_test> TIMEOUT 300 LABELS cluster)
 endif()

@@ -8,10 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "tests/security"))
-from secured import attempt, main, require, run, wait_until  # noqa: E402
+from harness import ROOT, attempt, main, require, run, wait_until
 
 PROGRAMS = os.environ.setdefault("CAIRN_BIN_DIR", str(Path(sys.argv[1]).resolve().parents[1] / "bin"))
 LIBRARY = f"{PROGRAMS}/../lib/libcairn.so.0"

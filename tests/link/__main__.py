@@ -10,11 +10,11 @@ import tempfile
 import outages
 import rates
 import systems
+from harness.isolation import UNSHARE
 from link import Link
 from remote_cairn import RemoteCairn
 
 SCENARIOS = ("rates", *outages.FAULTS)
-UNSHARE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
 
 
 def numbers(text):
@@ -54,7 +54,7 @@ def main():
     for scenario in arguments.scenarios:
         work = tempfile.mkdtemp(prefix=f"cairn-{scenario}-", dir="/var/tmp")
         # The shell is process 1, so that a failed scenario can close its files while the mount still runs.
-        command = [*UNSHARE, "sh", "-c", '"$@"; exit', "sh", sys.executable, "-u", *sys.argv]
+        command = [*UNSHARE, sys.executable, "-u", *sys.argv]
         runs.append((scenario, work, subprocess.Popen([*command, "--inside", scenario, work])))
     for scenario, work, process in runs:
         if process.wait() == 0:

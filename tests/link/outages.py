@@ -14,6 +14,7 @@ import threading
 import time
 
 import streams
+from harness import equal
 
 COLD_MIB = 64
 
@@ -39,10 +40,6 @@ FAULTS = {
 }
 
 
-def expect(found, wanted):
-    assert found == wanted, f"found {found!r:.200}, wanted {wanted!r:.200}"
-
-
 def stream_writer(home):
     with open(home / "0", "wb") as file:
         for n in itertools.count():
@@ -55,7 +52,7 @@ def cold_reader(home):
         for n in itertools.count(step=37):
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
             index = n % COLD_MIB
-            expect(os.pread(file.fileno(), 32, index * streams.MIB), streams.block(0, index)[:32])
+            equal(os.pread(file.fileno(), 32, index * streams.MIB), streams.block(0, index)[:32])
             yield lambda: None
 
 
@@ -65,13 +62,13 @@ def locked_log(home):
         for n in itertools.count():
             file.write(b"%d\n" % n)
             os.fsync(file.fileno())
-            yield lambda: expect((home / "log").read_text().split(), [str(i) for i in range(n + 1)])
+            yield lambda: equal((home / "log").read_text().split(), [str(i) for i in range(n + 1)])
 
 
 def attributes(home):
     def verify():
         found = (home / "file").stat()
-        expect((found.st_size, found.st_mode & 0o777, found.st_mtime), (size, 0o600 + n % 64, n))
+        equal((found.st_size, found.st_mode & 0o777, found.st_mtime), (size, 0o600 + n % 64, n))
 
     with open(home / "file", "wb", buffering=0) as file:
         for n in itertools.count():
@@ -87,20 +84,20 @@ def replacer(home):
     for n in itertools.count():
         (home / "new").write_text(str(n))
         (home / "new").rename(home / "current")
-        yield lambda: expect({path.name: path.read_text() for path in home.iterdir()}, {"current": str(n)})
+        yield lambda: equal({path.name: path.read_text() for path in home.iterdir()}, {"current": str(n)})
 
 
 def remover(home):
     while True:
         (home / "file").write_text("x")
-        yield lambda: expect(os.listdir(home), ["file"])
+        yield lambda: equal(os.listdir(home), ["file"])
         (home / "file").unlink()
 
 
 def database(home):
     def verify():
         with contextlib.closing(sqlite3.connect(home / "db")) as again:
-            expect(again.execute("select n from t").fetchall(), [(i,) for i in range(n + 1)])
+            equal(again.execute("select n from t").fetchall(), [(i,) for i in range(n + 1)])
 
     with contextlib.closing(sqlite3.connect(home / "db", isolation_level=None)) as connection:
         connection.execute("create table t (n)")

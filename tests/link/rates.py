@@ -5,7 +5,7 @@ import shutil
 import time
 
 import streams
-from link_workloads import peak_resident_mib
+from harness import MIB, memory_bytes
 from remote_cairn import MASTER
 from systems import run
 
@@ -39,7 +39,7 @@ def check(cairn, link, arguments):
             start = time.monotonic()
             step()
             figures.append(f"{name} {count * each * streams.MIB / (time.monotonic() - start) / 1e6:.1f}")
-            peak_mib = max(peak_mib, peak_resident_mib(cairn.parts["mount"].pid))
+            peak_mib = max(peak_mib, memory_bytes(cairn.parts["mount"].pid) / MIB)
             cairn.remount()
         print(f"{mbit or 'unlimited'} Mbit/s, {count} streams: {', '.join(figures)} MB/s; "
               f"mount {peak_mib:.0f} MiB; {cairn.ask('status')['repaired_chunks']} repairs so far")

@@ -6,7 +6,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from cluster import run
+from harness import run
 from machine import GUEST, Container, Namespaces
 
 SERIALS = itertools.count()

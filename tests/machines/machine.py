@@ -12,10 +12,10 @@ import subprocess
 import time
 from pathlib import Path
 
-from cluster import attempt, run, wait_until
+from harness import ROOT, attempt, log_tails, run, wait_until
 
 GUEST = Path(__file__).with_name("guest")
-SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
+SCRIPTS = ROOT / "scripts"
 ENVIRONMENT = ["env", "-i", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
                *(f"{key}={value}" for key, value in os.environ.items() if key.endswith("SAN_OPTIONS"))]
 AUTOFS = os.path.exists("/dev/autofs")
@@ -228,4 +228,4 @@ class Namespaces(Machine):
 
     def log_tails(self):
         logs = [*self.root.glob("var/log/*.service"), *self.root.glob("var/log/cairn/*")]
-        return attempt("tail", "-n", "20", self.folder / "console", *logs).stdout
+        return log_tails([self.folder / "console", *logs])

@@ -6,10 +6,9 @@ import re
 import tempfile
 from pathlib import Path
 
-from cluster import wait_until
 from fleet import together
-from load import Load
-from three_hosts import FAKETIME
+from harness import fake_clock, wait_until
+from harness.load import Load
 
 DISK = "/srv/cairn/disk1"
 INIT = f"cairn machine init --disk {DISK}"
@@ -46,7 +45,7 @@ def ask(machine, command):
 
 
 def at_time(offset):
-    return " ".join([*FAKETIME, f"FAKETIME={offset}"])
+    return " ".join([*fake_clock(), f"FAKETIME={offset}"])
 
 
 def each_unit(machine, key, units):

@@ -4,8 +4,8 @@ import os
 from itertools import product
 
 import pytest
-from cluster import wait_until
 from fleet import together
+from harness import wait_until
 from setting_up import (DAEMONS, INIT, TIMERS, ask, at_time, await_settled, each_unit, etcdctl, eventually,
                         footprint, invite, join_lines, killed_at_every_step, masters_in, require_failover,
                         require_files, require_refusal, require_undone, verifying_load, write_files)

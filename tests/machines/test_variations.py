@@ -12,6 +12,10 @@ def test_a_load_outlasts_a_reinstalled_first_machine_and_reboots_of_all_servers(
     old, m2, m3, c1 = set_up_cluster(fleet)
     c1.run("""sed -i s/_netdev/_netdev,hard/ /etc/fstab; cairn machine sync
         systemctl daemon-reload; systemctl restart mnt-cairn.mount""")
+    m2.run("""head -c 9M /dev/urandom > /root/kept; cairn volume create v; cairn quota set /v --bytes 1G
+        cairn policy set /v cold_after=1s,cold_code=2+1; cairn cp /root/kept cairn:/v/kept""")
+    m2.wait("cairn chunk explain /v/kept | grep -i 'fragment 0'")
+    m2.run("cairn snapshot create /v before; cairn rm /v/kept")
     with verifying_load(c1) as load:
         servers = fleet.reinstall(old), m2, m3
         m2.wait("cairn machine invite --replace m1 --dry-run")
@@ -28,6 +32,7 @@ def test_a_load_outlasts_a_reinstalled_first_machine_and_reboots_of_all_servers(
     await_settled(*servers)
     c1.wait("diff -r /root/files /mnt/cairn/files")
     load.verify(c1.path("/mnt/cairn"))
+    m2.wait("cairn cat /v/.snapshots/before/kept | cmp - /root/kept")
 
 
 def with_power_cuts(machine, command):

@@ -11,31 +11,15 @@ import socketserver
 import subprocess
 import sys
 import threading
-import urllib.error
-import urllib.request
 from pathlib import Path
 
-from group import attempt, main, require, run, wait_until
+from harness import ROOT, fetch, main, require, run, wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
 MASTERS = ("master1", "master2", "master3")
 
 
-def part(cluster, name):
-    parts = json.loads((cluster.directory / "cluster.json").read_text())["parts"]
-    return next(part for part in parts if part["name"] == name)
-
-
-def token_of(cluster, name):
-    return (cluster.directory / "data" / name / "admin-token").read_text().strip()
-
-
-def command_line(cluster, *arguments):
-    return [cluster.binaries / "cairn", "--dir", cluster.directory, *arguments]
-
-
 def expect(cluster, code, text, *arguments):
-    result = attempt(*command_line(cluster, *arguments))
+    result = cluster.attempt(*arguments)
     require(result.returncode == code and text in result.stdout + result.stderr,
             f"expected exit code {code} and '{text}': {result}")
     return result.stdout
@@ -46,20 +30,11 @@ def await_finding(cluster, text):
 
 
 def http(cluster, master, port, path, body=None, token=None):
-    headers = {"Content-Type": "application/json"}
-    if token:
-        headers["Authorization"] = f"Bearer {token}"
-    request = urllib.request.Request(f"http://{part(cluster, master)[port]}{path}",
-                                     body and json.dumps(body).encode(), headers)
-    try:
-        answer = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60)
-    except urllib.error.HTTPError as error:
-        answer = error
-    return answer.status, answer.read().decode()
+    return fetch(f"http://{cluster.address(master, port)}{path}", body, token)
 
 
 def metrics(cluster, *masters):
-    return "".join(http(cluster, master, "metrics", "/metrics")[1] for master in masters)
+    return "".join(map(cluster.metrics, masters))
 
 
 def start(cluster, *more):
@@ -78,7 +53,7 @@ def a_single_master_lists_itself(cluster):
 
 def an_unconfirmed_change_is_not_repeated(cluster):
     address = cluster.address("master")
-    token = token_of(cluster, "master").encode()
+    token = cluster.admin_token("master").encode()
 
     class CutAtToken(socketserver.BaseRequestHandler):
         def handle(self):
@@ -152,12 +127,12 @@ def the_console_of_a_standby_hands_over(cluster):
     for path in ("/api/handover", "/api/remove-master"):
         require(http(cluster, "master3", "console", path, {"name": "master1"})[0] == 401, f"{path} is open")
     answer = http(cluster, "master3", "console", "/api/handover", {"name": "master1"},
-                  token_of(cluster, "master2"))
+                  cluster.admin_token("master2"))
     require(answer[0] == 200 and cluster.leader() == "master1", str(answer))
 
 
 def commands_leave_a_frozen_leader(cluster):
-    follow = command_line(cluster, "events", "--follow", "--master", cluster.address("master1"))
+    follow = cluster.command("events", "--follow", "--master", cluster.address("master1"))
     with subprocess.Popen(follow, stdout=subprocess.PIPE, text=True) as events:
         try:
             events.stdout.readline()
@@ -211,7 +186,7 @@ def verify_finds_one_stray_record(cluster):
     standby = cluster.standbys()[0]
     cluster.cairn("down", "--only", standby)
     add_stray_record(cluster.data(standby) / "meta")
-    cluster.up()
+    cluster.cairn("up", "--masters=3")
     cluster.standbys()
     report = json.loads(expect(cluster, 6, "the stores differ", "master", "verify", "--json"))
     require(not report["equal"] and report["differing_families"] == ["meta"], str(report))
@@ -247,7 +222,7 @@ STORIES = (
 
 if __name__ == "__main__":
     if len(sys.argv) > 2:
-        sys.exit(main(*STORIES[int(sys.argv[2])]))
+        sys.exit(main(*STORIES[int(sys.argv[2])], etcd=True))
     children = [subprocess.Popen([sys.executable, *sys.argv, str(number)]) for number in range(len(STORIES))]
     codes = {child.wait() for child in children}
     sys.exit(codes.pop() if len(codes) == 1 else 1)

@@ -2,60 +2,34 @@
 
 import json
 import os
-import signal
 import subprocess
-import sys
 import uuid
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import attempt, require, run, wait_until  # noqa: E402
+from harness import Daemons, attempt, require, require_failure, run, wait_until
 
 MASTERS = ("m1", "m2", "m3")
 CHUNKSERVERS = ("cs1", "cs2", "cs3")
 
 
-class Deployment:
+class Deployment(Daemons):
     """Lives in `directory`, on the loopback ports from `port` to `port` + 9."""
 
     def __init__(self, directory: Path, binaries: Path, port: int) -> None:
-        self.directory = directory
+        super().__init__(directory)
         self.binaries = binaries
         self.address = {name: f"127.0.0.1:{port + i}" for i, name in enumerate((*MASTERS, "etcd", "peer"))}
         self.masters = ",".join(self.address[name] for name in MASTERS)
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.files: dict[str, str] = {}
         directory.mkdir()
         for name in MASTERS:
             self.configure(name, replicated=True)
 
-    def close(self) -> None:
-        self.stop(*self.processes, number=signal.SIGKILL)
-
-    def spawn(self, name: str, *command: str | Path) -> None:
-        with (self.directory / f"{name}.log").open("a") as log:
-            self.processes[name] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                                    start_new_session=True)
-
-    def stop(self, *names: str, number: int = signal.SIGTERM) -> None:
-        for name in names:
-            self.processes[name].send_signal(number)
-        for name in names:
-            code = self.processes.pop(name).wait(60)
-            require(code == 0 or number == signal.SIGKILL, f"{name} stopped with exit code {code}")
-
-    def log(self, name: str) -> str:
-        return (self.directory / f"{name}.log").read_text(errors="replace")
-
-    def log_tails(self) -> str:
-        return attempt("tail", "-n", "15", *sorted(self.directory.glob("m*.log"))).stdout
-
     def wait_for(self, what: str, condition: Callable[[], bool]) -> None:
         if not wait_until(condition, 60):
-            listed = self.attempt("master", "list")
-            raise AssertionError(f"timed out waiting for {what}:\n{listed.stdout}{listed.stderr}")
+            raise AssertionError(f"timed out waiting for {what}: {self.attempt('master', 'list')}")
 
     def etcd_member_flags(self) -> list[str]:
         peer = "http://" + self.address["peer"]
@@ -111,8 +85,7 @@ class Deployment:
         return run(*self.master_command(name), *flags)
 
     def require_refusal(self, reason: str, name: str, *flags: str) -> None:
-        result = attempt(*self.master_command(name), *flags)
-        require(result.returncode > 0 and reason in result.stderr, f"expected '{reason}': {result}")
+        require_failure(attempt(*self.master_command(name), *flags), reason)
 
     def store(self, name: str) -> Path:
         return self.directory / name / "meta"

@@ -6,7 +6,7 @@ import fcntl
 import os
 from multiprocessing.pool import Pool, ThreadPool
 
-from group import attempt, main, require, wait_until
+from harness import attempt, main, require, wait_until
 
 
 def mount_states(group):
@@ -25,9 +25,7 @@ def check_frozen_leader(group, writer, reader):
 
 def check_lost_quorum(group, hard, soft):
     pool = ThreadPool(1)
-    group.freeze("etcd1")
-    group.freeze("etcd2")
-    try:
+    with group.paused("etcd1", "etcd2"):
         require(wait_until(lambda: mount_states(group).count("no leading") == 3), mount_states(group))
         waiting = pool.apply_async((hard / "waited").mkdir)
         require(wait_until(lambda: "quorum" in mount_states(group)), mount_states(group))
@@ -35,14 +33,11 @@ def check_lost_quorum(group, hard, soft):
         require(os.strerror(errno.EIO) in refused.stderr, str(refused))
         require(wait_until(lambda: "quorum" in (group.directory / "log/soft").read_text()), "no reason")
         require(not waiting.ready(), "a hard mount did not wait")
-    finally:
-        group.thaw("etcd1")
-        group.thaw("etcd2")
     waiting.get(90)
 
 
 def files_and_locks_outlast_outages(group):
-    group.up()
+    group.cairn("up", "--masters=3")
     standby = group.standbys()[0]
     hard = group.mount("hard", "-o", "hard", through=group.leader())
     other = group.mount("other", "-o", "hard", through=standby)
@@ -75,4 +70,4 @@ def files_and_locks_outlast_outages(group):
 
 
 if __name__ == "__main__":
-    main(files_and_locks_outlast_outages)
+    main(files_and_locks_outlast_outages, etcd=True)

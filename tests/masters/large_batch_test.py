@@ -3,14 +3,14 @@
 
 import os
 
-from group import Group, main, require
+from harness import Cluster, main, require
 
 CHUNK_BYTES = 64 << 20
 CHUNKS = 16384
 
 
-def a_terabyte_file_is_unlinked(group: Group) -> None:
-    group.up()
+def a_terabyte_file_is_unlinked(group: Cluster) -> None:
+    group.cairn("up", "--masters=3")
     leader = group.leader()
     file = group.mount("first", through=leader) / "large"
     with file.open("wb", buffering=0) as out:
@@ -26,4 +26,4 @@ def a_terabyte_file_is_unlinked(group: Group) -> None:
 
 
 if __name__ == "__main__":
-    main(a_terabyte_file_is_unlinked)
+    main(a_terabyte_file_is_unlinked, etcd=True)

@@ -5,7 +5,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from group import Group, main, require, wait_until
+from harness import Cluster, main, require, wait_until
 
 CHUNKS = int(os.environ.get("CAIRN_CHUNKS", 1500))
 CHUNK_BYTES = 64 << 20
@@ -22,20 +22,20 @@ def ends(path: Path) -> bytes:
         return b"".join(os.pread(file.fileno(), 1, index * CHUNK_BYTES) for index in (0, 1, CHUNKS - 1))
 
 
-def start(g: Group) -> None:
-    g.up("--mount", g.directory / "mnt")
+def start(g: Cluster) -> None:
+    g.cairn("up", "--masters=3", "--mount", g.directory / "mnt")
     for name in "ab":
         fill(g.directory / "mnt" / name)
         g.cairn("stat", f"/{name}")
 
 
-def a_clone_comes_and_goes(g: Group) -> None:
+def a_clone_comes_and_goes(g: Cluster) -> None:
     g.cairn("clone", "/a", "/clone")
     require(ends(g.directory / "mnt/clone") == b"xxx", "the clone differs")
     os.unlink(g.directory / "mnt/clone")
 
 
-def a_truncated_file_grows_again_with_zeros(g: Group) -> None:
+def a_truncated_file_grows_again_with_zeros(g: Cluster) -> None:
     path = g.directory / "mnt/b"
     os.truncate(path, 1)
     require(path.stat().st_blocks <= 8, "the space is still counted")
@@ -43,18 +43,18 @@ def a_truncated_file_grows_again_with_zeros(g: Group) -> None:
     require(ends(path) == b"x\0\0", "old bytes came back")
 
 
-def a_hole_spans_the_file(g: Group) -> None:
+def a_hole_spans_the_file(g: Cluster) -> None:
     subprocess.run(["fallocate", "--punch-hole", "-o", "1", "-l", str(CHUNKS * CHUNK_BYTES),
                     g.directory / "mnt/a"], check=True, timeout=180 + CHUNKS / 100)
     require(ends(g.mount("other") / "a") == b"x\0\0", "another mount sees old bytes")
 
 
-def a_rename_deletes_its_target(g: Group) -> None:
+def a_rename_deletes_its_target(g: Cluster) -> None:
     os.rename(g.directory / "mnt/b", g.directory / "mnt/a")
     require(wait_until(lambda: int(g.json("status")["chunks"]) == 1, 600), "chunks are left")
 
 
-def the_masters_stayed_calm(g: Group) -> None:
+def the_masters_stayed_calm(g: Cluster) -> None:
     g.cairn("fsck", "--metadata-only")
     logs = "".join(g.log(f"master{number}") for number in (1, 2, 3))
     require("one round touched" not in logs, "a round exceeded its limit")
@@ -63,4 +63,4 @@ def the_masters_stayed_calm(g: Group) -> None:
 
 
 main(start, a_clone_comes_and_goes, a_truncated_file_grows_again_with_zeros, a_hole_spans_the_file,
-     a_rename_deletes_its_target, the_masters_stayed_calm)
+     a_rename_deletes_its_target, the_masters_stayed_calm, etcd=True)

@@ -5,13 +5,13 @@ import json
 import os
 import time
 
-from group import Group, attempt, main, require, run
+from harness import Cluster, attempt, main, require, run
 
 ETCD = {"etcd1", "etcd2", "etcd3"}
 TWO = {"master1", "master2"}
 
 
-def check(group: Group, servers: set[str]) -> None:
+def check(group: Cluster, servers: set[str]) -> None:
     """Exactly these run and have data, and the mount still writes to its file."""
     parts = group.json("status")["local"]["parts"]
     running = {part["name"] for part in parts if part["state"] == "running"}
@@ -28,21 +28,20 @@ def check(group: Group, servers: set[str]) -> None:
         os.fsync(file.fileno())
 
 
-def a_missing_etcd_is_named_before_anything_is_made(group: Group) -> None:
-    result = attempt("env", "PATH=/absent", group.binaries / "cairn", "--dir", group.directory, "up",
-                     "--masters", "3")
+def a_missing_etcd_is_named_before_anything_is_made(group: Cluster) -> None:
+    result = attempt("env", "PATH=/absent", *group.command(), "up", "--masters", "3")
     require(result.returncode > 0 and "etcd-server" in result.stderr, str(result))
     require(not group.directory.exists(), "the directory was made")
 
 
-def one_master_becomes_several(group: Group) -> None:
+def one_master_becomes_several(group: Cluster) -> None:
     os.environ["ETCD_NAME"] = "other"  # etcd refuses to start if a variable repeats a flag
     group.require_refusal("no-such-flag", "up", "--chunkservers", "1", "--master-flag=--no-such-flag")
     group.cairn("up", "--chunkservers", "1", "--mount", group.directory / "mnt")
     (group.directory / "mnt/file").write_text("kept")
     group.require_refusal("unknown part", "up", "--only", "master2")
     group.require_refusal("does not go with", "up", "--masters", "2", "--only", "cs1")
-    group.up(masters=2)
+    group.cairn("up", "--masters=2")
     group.require_refusal("unknown part", "up", "--only", "etcd4")
     group.cairn("up", "--only", "master3")
     roles = group.roles()
@@ -50,19 +49,19 @@ def one_master_becomes_several(group: Group) -> None:
     check(group, ETCD | TWO | {"master3"})
 
 
-def a_master_is_removed(group: Group) -> None:
+def a_master_is_removed(group: Cluster) -> None:
     obstacle = group.data("master3") / "meta/obstacle"  # interrupts the deletion
     (obstacle / "inner").mkdir(parents=True)
     run("mount", "--bind", "-o", "ro", obstacle, obstacle)
     group.require_refusal("Read-only", "up", "--masters", "2")
     require(not group.data("master3").exists(), "half a store kept its name")
     run("umount", *group.data("").glob("*/meta/obstacle"))
-    group.up(masters=2)
+    group.cairn("up", "--masters=2")
     require(set(group.roles()) == TWO, f"masters: {group.roles()}")
     check(group, ETCD | TWO)
 
 
-def a_wiped_etcd_member_counts_for_the_quorum_again(group: Group) -> None:
+def a_wiped_etcd_member_counts_for_the_quorum_again(group: Cluster) -> None:
     group.wipe("etcd2")
     group.cairn("up", "--only", "etcd2")
     require(not list(group.directory.glob("*/etcd2.err")), "a later failure would quote etcdctl's output")
@@ -70,7 +69,7 @@ def a_wiped_etcd_member_counts_for_the_quorum_again(group: Group) -> None:
     (group.directory / "mnt/with-etcd2").mkdir()
 
 
-def everything_restarts(group: Group) -> None:
+def everything_restarts(group: Cluster) -> None:
     pids = [group.pid(name) for name in TWO | ETCD - {"etcd1"}]
     require("killed" not in group.cairn("down"), "a part ignored SIGTERM")
     group.cairn("up")
@@ -78,26 +77,26 @@ def everything_restarts(group: Group) -> None:
     check(group, ETCD | TWO)
 
 
-def the_printed_steps_recover_a_lost_etcd(group: Group) -> None:
+def the_printed_steps_recover_a_lost_etcd(group: Cluster) -> None:
     newest = group.leader()
     group.wipe("etcd1", "etcd2")
     group.require_refusal("etcd1 and etcd2 have lost their data", "up")
     group.wipe("etcd3")
     group.cairn("up", "--only", "etcd1")
     time.sleep(2)  # a leader may answer for so long after its last write to etcd
-    result = attempt(group.binaries / "cairn", "--dir", group.directory, "up")
+    result = group.attempt("up")
     steps = [line for line in result.stderr.splitlines() if line.startswith("  ")]
     require("cannot join" in result.stderr and len(steps) == 3, str(result))
     run("env", f"NEWEST={newest}", "sh", "-ec", "\n".join(steps))
     check(group, ETCD | TWO)
 
 
-def several_masters_become_one(group: Group) -> None:
-    group.up(masters=1)
+def several_masters_become_one(group: Cluster) -> None:
+    group.cairn("up", "--masters=1")
     check(group, {"master"})
 
 
 if __name__ == "__main__":
     main(a_missing_etcd_is_named_before_anything_is_made, one_master_becomes_several, a_master_is_removed,
          a_wiped_etcd_member_counts_for_the_quorum_again, everything_restarts,
-         the_printed_steps_recover_a_lost_etcd, several_masters_become_one)
+         the_printed_steps_recover_a_lost_etcd, several_masters_become_one, etcd=True)

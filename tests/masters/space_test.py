@@ -6,7 +6,7 @@ import os
 import shutil
 from pathlib import Path
 
-from group import Group, attempt, main, require, run, wait_until
+from harness import Cluster, attempt, main, require, run, wait_until
 
 QUOTA_BYTES = 8 << 20
 
@@ -29,12 +29,12 @@ def fill(file: Path) -> None:
             raise
 
 
-def a_full_etcd_is_cleared_with_a_standby_dead(group: Group) -> None:
-    wrapper = group.directory.parent / "etcd"
+def a_full_etcd_is_cleared_with_a_standby_dead(group: Cluster) -> None:
+    wrapper = group.scratch / "etcd"
     wrapper.write_text(f'#!/bin/sh\nexec {shutil.which("etcd")} "$@" --quota-backend-bytes={QUOTA_BYTES}\n')
     wrapper.chmod(0o755)
     os.environ["PATH"] = f"{wrapper.parent}:{os.environ['PATH']}"
-    group.up()
+    group.cairn("up", "--masters=3")
     file = group.mount("first", "-o", "hard", through="master1") / "file"
     file.touch()
     dead = group.standbys()[0]
@@ -42,20 +42,20 @@ def a_full_etcd_is_cleared_with_a_standby_dead(group: Group) -> None:
     churn(file, QUOTA_BYTES * 5 // 4)
     require(any("etcd is full" in group.log(name) for name in group.roles()), "etcd never filled")
     require("NOSPACE" not in group.etcdctl("alarm", "list"), "the alarm was not cleared")
-    group.up()
+    group.cairn("up", "--masters=3")
     group.standbys()
     require(wait_until(lambda: not group.etcdctl("get", "--prefix", "--keys-only", "/cairn/log/").strip()),
             "the log is not trimmed")
 
 
-def a_leader_with_a_full_disk_is_replaced(group: Group) -> None:
+def a_leader_with_a_full_disk_is_replaced(group: Cluster) -> None:
     name = group.standbys()[0]
     group.wipe(name)
     disk = group.data(name)
     disk.mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=4g", "tmpfs", disk)
-    group.up()
-    handover = [group.binaries / "cairn", "--dir", group.directory, "master", "handover", name]
+    group.cairn("up", "--masters=3")
+    handover = group.command("master", "handover", name)
     require(wait_until(lambda: attempt(*map(str, handover)).returncode == 0), f"{name} does not take over")
     file = group.mount("second", "-o", "hard", through=name) / "file"
     for wal in disk.glob("meta/*.log"):  # RocksDB reserves space far beyond the end of its log
@@ -71,4 +71,4 @@ def a_leader_with_a_full_disk_is_replaced(group: Group) -> None:
 
 
 if __name__ == "__main__":
-    main(a_full_etcd_is_cleared_with_a_standby_dead, a_leader_with_a_full_disk_is_replaced)
+    main(a_full_etcd_is_cleared_with_a_standby_dead, a_leader_with_a_full_disk_is_replaced, etcd=True)

@@ -9,7 +9,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import traceback
@@ -17,9 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from deployment import CHUNKSERVERS, MASTERS, Deployment
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat"))
-from cluster import SKIPPED, attempt, enter_namespaces, require, run  # noqa: E402
+from harness import attempt, enter_namespaces, find_binaries, need_etcd, require, scratch_directory, tmpfs
 
 
 def seeding_under_load(site: Deployment) -> None:
@@ -72,7 +69,7 @@ def lose_tail(site: Deployment, directory: Path) -> None:
             break
         master.send_signal(signal.SIGCONT)
         directory.rmdir()
-    site.stop("m1", number=signal.SIGKILL)
+    site.kill("m1")
     os.truncate(log, size)
 
 
@@ -91,7 +88,7 @@ def migration_and_back(site: Deployment) -> None:
     site.start("m2", "m3")
     site.wait_for_masters(*MASTERS)
     site.check_files("tail")
-    require("were brought back" in site.log("m1"), "the power cut lost nothing")
+    require("were replayed by" in site.log("m1"), "the power cut lost nothing")
     site.cairn("master", "verify")
 
     site.leave_behind("m3")
@@ -123,7 +120,7 @@ def migration_and_back(site: Deployment) -> None:
 
 
 def destroy_etcd(site: Deployment) -> None:
-    site.stop("etcd", number=signal.SIGKILL)
+    site.kill("etcd")
     shutil.rmtree(site.directory / "etcd")
 
 
@@ -277,8 +274,8 @@ def a_stale_leader_outgrows_the_newest_store(site: Deployment) -> None:
     site.start(*MASTERS)
     site.wait_for_masters("m2", "m3")
     site.wait_for("m1's verdict",
-                  lambda: any(text in site.log("m1") for text in ("seeded:", "cluster lacks")))
-    require("seeded:" not in site.log("m1"), "the newest store was overwritten")
+                  lambda: any(text in site.log("m1") for text in ("copied the metadata:", "cluster lacks")))
+    require("copied the metadata:" not in site.log("m1"), "the newest store was overwritten")
     require("out of date" in position and "out of date" in refusal, position + refusal)
     require("one of several masters" in forced.stderr, str(forced))
 
@@ -313,7 +310,7 @@ def migration_in_the_wrong_order(site: Deployment) -> None:
     shutil.rmtree(site.directory / "m2")
     site.etcdctl("del", "--prefix", "/cairn/")
     site.wait_for_masters("m1")
-    site.stop(*CHUNKSERVERS, number=signal.SIGKILL)
+    site.kill(*CHUNKSERVERS)
     site.start(*CHUNKSERVERS)
     site.check_files()
 
@@ -325,7 +322,7 @@ def an_address_has_one_master(site: Deployment) -> None:
     site.spawn("m2", *site.master_command("m2"), "--advertise", site.address["m1"])
     site.wait_for("a verdict", lambda: site.processes["m2"].poll() is not None or "m2" in site.members())
     require(bool(site.processes["m2"].poll()) and "its own --advertise" in site.log("m2"), "m2 was admitted")
-    site.stop("m1", number=signal.SIGKILL)
+    site.kill("m1")
     site.spawn("m1", *site.master_command("m1"), "--name", "renamed")
     site.wait_for_masters("renamed")
 
@@ -338,7 +335,7 @@ def a_standby_loses_its_store(site: Deployment) -> None:
     site.wait_for_masters("m1", "m2")
     site.move_store_aside("m2")
     site.wait_for("a finding", lambda: "m2 could not accept changes" in site.attempt("status").stdout)
-    site.stop("m2", number=signal.SIGKILL)
+    site.kill("m2")
     site.store("m2").with_suffix(".old").rename(site.store("m2"))
     (site.store("m2") / "CURRENT").write_text("damaged")
     site.require_refusal("meta.old", "m2")
@@ -387,11 +384,8 @@ SCENARIOS = {scenario.__name__: scenario for scenario in (
 
 
 def passes(name: str) -> bool:
-    with tempfile.TemporaryDirectory(prefix="cairn-stores-") as directory:
-        # In memory, so that other tests' disk traffic cannot stall etcd.
-        run("mount", "-t", "tmpfs", "-o", "size=16g", "tmpfs", directory)
-        binaries = Path(os.environ.get("CAIRN_BIN_DIR") or sys.argv[1]).resolve()
-        site = Deployment(Path(directory) / name, binaries, 20000 + 10 * list(SCENARIOS).index(name))
+    with scratch_directory() as folder, tmpfs(folder):
+        site = Deployment(folder / name, find_binaries(sys.argv[1]), 20000 + 10 * list(SCENARIOS).index(name))
         try:
             SCENARIOS[name](site)
         except Exception:
@@ -399,18 +393,13 @@ def passes(name: str) -> bool:
             return False
         finally:
             site.close()
-            run("umount", "--lazy", directory)
     print(f"ok {name}", flush=True)
     return True
 
 
 def main() -> int:
-    if not (shutil.which("etcd") and shutil.which("etcdctl")):
-        print("skipped: this needs etcd and etcdctl")
-        return SKIPPED
+    need_etcd()
     enter_namespaces()
-    for name in [name for name in os.environ if name.startswith("ETCD")]:
-        del os.environ[name]
     with ThreadPoolExecutor(2) as pool:
         return 0 if all(list(pool.map(passes, sys.argv[2:] or SCENARIOS))) else 1
 

@@ -6,26 +6,20 @@ Each master has a file system of its own, which can lose power, freeze and fill 
 """
 
 import contextlib
-import fcntl
 import itertools
 import os
 import random
 import re
 import shutil
-import struct
 import subprocess
-import sys
 import threading
 import time
 
-from group import attempt, main, require, run, wait_until
-
-sys.path.append(os.path.join(os.path.dirname(__file__), "../security"))
-from secured import Secured  # noqa: E402
-from wire import FRAMES, Link  # noqa: E402
+from harness import attempt, main, require, run, wait_until
+from harness.loop_disk import shut_down
+from harness.wire import FRAMES, Link
 
 MASTERS = "master1", "master2", "master3"
-SHUT_DOWN, WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)  # of ext4
 SEED = int(os.environ.get("CAIRN_SEED", "1"))
 choose = random.Random(SEED)
 names = map(str, itertools.count())
@@ -33,16 +27,16 @@ answered = set()
 
 
 def mountpoint(group):
-    return group.directory.parent / "mount"
+    return group.scratch / "mount"
 
 
 def attach(group, master):
-    run("mount", "-o", "loop", group.directory.parent / master, group.data(master))
+    run("mount", "-o", "loop", group.scratch / master, group.data(master))
 
 
 def await_path(group, path):
     def listed():
-        return attempt(group.binaries / "cairn", "--dir", group.directory, "master", "list").stdout
+        return group.attempt("master", "list").stdout
 
     require(wait_until(lambda: path in listed()), f"no {path!r} in {listed()}")
 
@@ -50,15 +44,14 @@ def await_path(group, path):
 def start(group):
     for master in MASTERS:
         group.data(master).mkdir(parents=True)
-        run("mkfs.ext4", "-q", "-m0", group.directory.parent / master, "400M")
+        run("mkfs.ext4", "-q", "-m0", group.scratch / master, "400M")
         attach(group, master)
-    group.up("--mount", mountpoint(group), "--master-flag=--session-lease-ms=3s",
-             "--master-flag=--min-free-mib=16")
+    group.cairn("up", "--masters=3", "--mount", mountpoint(group), "--master-flag=--session-lease-ms=3s",
+                "--master-flag=--min-free-mib=16")
 
 
 def only_a_master_with_the_secret_sends_pieces(group):
     await_path(group, "every master's synced tail")
-    secured = Secured(group.directory, group.binaries)
     secret = re.search(r"[0-9a-f]{64}", group.etcdctl("get", "/cairn/identity", "--print-value-only"))[0]
 
     def answers(identity, shown):
@@ -68,7 +61,7 @@ def only_a_master_with_the_secret_sends_pieces(group):
             link.send_frame(FRAMES["kMessage"], b"\x0a\x40" + shown.encode())
             return b"does not see this leader" in link.read_frame()[1]
 
-    for identity in ("plaintext", "no certificate", secured.join("h", "host", "--all-volumes")):
+    for identity in ("plaintext", "no certificate", group.join("h", "host", "--all-volumes")):
         require(not answers(identity, secret), f"{identity} reaches the tail")
     group.cairn("security", "relax")
     require(wait_until(lambda: answers("plaintext", secret)), "the secret does not suffice without security")
@@ -112,9 +105,7 @@ def revive(group, *parts):
 def cut_power(group, go_on):
     crash(group, *MASTERS)
     for master in MASTERS:
-        folder = os.open(group.data(master), os.O_RDONLY)
-        fcntl.ioctl(folder, SHUT_DOWN, WITHOUT_FLUSH)
-        os.close(folder)
+        shut_down(group.data(master))
         require(wait_until(lambda: attempt("umount", group.data(master)).returncode == 0), "it stays busy")
         attach(group, master)
     revive(group, *choose.sample(MASTERS, 2))
@@ -170,10 +161,10 @@ def fill_a_disk(group, go_on):
 def stall_etcd(group, go_on):
     """Until the tails hold all that they may."""
     leader = group.leader()
-    group.freeze("etcd1"), group.freeze("etcd2")
+    group.freeze("etcd1", "etcd2")
     time.sleep(choose.uniform(0.5, 2.5))
     crash(group, leader)
-    group.thaw("etcd1"), group.thaw("etcd2")
+    group.thaw("etcd1", "etcd2")
 
 
 def check(group):
@@ -251,4 +242,4 @@ def leave_etcd_after_a_crash(group):
 
 
 main(start, only_a_master_with_the_secret_sends_pieces, accidents, one_history_across_failovers,
-     switch_both_ways_and_lose_etcd, leave_etcd_after_a_crash)
+     switch_both_ways_and_lose_etcd, leave_etcd_after_a_crash, etcd=True)

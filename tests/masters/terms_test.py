@@ -9,12 +9,10 @@ import json
 import os
 import signal
 import threading
-import urllib.error
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from group import Group, attempt, main, require, run, wait_until
+from harness import Cluster, attempt, fetch, main, require, run, wait_until
 
 MASTERS = ("master1", "master2", "master3")
 CONTENT = os.urandom(1 << 18)
@@ -22,31 +20,25 @@ FILES = 24
 TIMED_OUT = "did not answer in time"
 
 
-def server(g: Group, number: int) -> Any:
+def server(g: Cluster, number: int) -> Any:
     return g.json("status")["servers"][number - 1]
 
 
-def consoles(g: Group) -> dict[str, str]:
+def consoles(g: Cluster) -> dict[str, str]:
     return {master["name"]: master["console_url"] for master in g.json("master", "list")["masters"]}
 
 
-def get(g: Group, url: str) -> str:
+def get(g: Cluster, url: str) -> str:
     """A console asks its own master, which forwards the call if it is a standby."""
-    token = (g.data("master1") / "admin-token").read_text().strip()
-    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"})
-    try:
-        answer = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60)
-    except urllib.error.HTTPError as error:
-        answer = error
-    return str(answer.read().decode())
+    return fetch(url, token=g.admin_token("master1"))[1]
 
 
-def require_no_lost_session(g: Group) -> None:
+def require_no_lost_session(g: Cluster) -> None:
     if "session" in g.cairn("events", "--kind", "session.", "--json"):
         raise AssertionError("a session expired:\n" + g.cairn("events", "--kind", "session."))
 
 
-def bad_flags_are_named(g: Group) -> None:
+def bad_flags_are_named(g: Cluster) -> None:
     check = (g.binaries / "cairn-master", "--check-config")
     for flags, complaint in (("--etcd 127.0.0.1:1 --listen 0.0.0.0:9400", "--advertise"),
                              ("--etcd 127.0.0.1:1 --advertise m1:http", "--advertise"),
@@ -54,14 +46,15 @@ def bad_flags_are_named(g: Group) -> None:
                              ("--etcd-prefix /x", "--etcd"), ("--leave-etcd", "--etcd")):
         result = attempt(*check, *flags.split())
         require(result.returncode == 2 and complaint in result.stderr, str(result))
-    config = g.directory.parent / "master.conf"
+    config = g.scratch / "master.conf"
     config.write_text("etcd = 127.0.0.1:1,127.0.0.1:2\nname = m1\nlisten = 0.0.0.0:9400\nadvertise = m1\n")
     result = attempt(*check, "--config", config)
     require(result.returncode == 0, str(result))
 
 
-def masters_share_one_token(g: Group) -> None:
-    g.up("--mount", g.directory / "mnt", "--chunkservers", "2", "--policy", "replicas=2,write_quorum=2")
+def masters_share_one_token(g: Cluster) -> None:
+    g.cairn("up", "--masters=3", "--mount", g.directory / "mnt", "--chunkservers", "2", "--policy",
+            "replicas=2,write_quorum=2")
     g.standbys()
     files = [g.data(master) / "admin-token" for master in MASTERS]
     require(len({file.read_text() for file in files}) == 1, "the tokens differ")
@@ -75,7 +68,7 @@ def masters_share_one_token(g: Group) -> None:
         (g.directory / "mnt" / str(number)).write_bytes(CONTENT)
 
 
-def handovers_disturb_no_file_and_no_process(g: Group) -> None:
+def handovers_disturb_no_file_and_no_process(g: Cluster) -> None:
     pids = [g.pid(master) for master in MASTERS]
     done = threading.Event()
 
@@ -88,7 +81,7 @@ def handovers_disturb_no_file_and_no_process(g: Group) -> None:
     def administer() -> None:
         while not done.is_set():
             for command in ("fsck --repair", "rebalance plan", f"master backup {g.directory}/backup"):
-                attempt(g.binaries / "cairn", "--dir", g.directory, *command.split())
+                g.attempt(*command.split())
             attempt("rm", "-rf", g.directory / "backup")
 
     count = int(os.environ.get("CAIRN_HANDOVERS", 4))
@@ -113,8 +106,8 @@ def handovers_disturb_no_file_and_no_process(g: Group) -> None:
     require_no_lost_session(g)
 
 
-def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
-    g.up("--chunkservers", "3")
+def rebalancing_outlives_a_frozen_leader(g: Cluster) -> None:
+    g.cairn("up", "--masters=3", "--chunkservers", "3")
     g.cairn("server", "set", "cs3", "--rack", "kept")
     g.cairn("rebalance", "auto", "off")
     old, standby, urls = g.leader(), g.standbys()[0], consoles(g)
@@ -136,7 +129,7 @@ def rebalancing_outlives_a_frozen_leader(g: Group) -> None:
     require(old in g.standbys(), "the thawed leader does not follow")
 
 
-def a_drain_outlives_a_killed_leader(g: Group) -> None:
+def a_drain_outlives_a_killed_leader(g: Cluster) -> None:
     g.freeze("cs3")  # the drain needs it, and so cannot finish under this leader
     g.cairn("server", "drain", "cs1")
     require(server(g, 1)["mode"] == "draining", "the drain is over too early")
@@ -149,7 +142,7 @@ def a_drain_outlives_a_killed_leader(g: Group) -> None:
     g.standbys()
 
 
-def a_leader_behind_a_firewall_hands_over(g: Group) -> None:
+def a_leader_behind_a_firewall_hands_over(g: Cluster) -> None:
     old = g.leader()
     run("nft", "add table inet wall; add chain inet wall in { type filter hook input priority 0; }; "
         f"add rule inet wall in tcp dport {g.address(old).split(':')[1]} drop")
@@ -159,7 +152,7 @@ def a_leader_behind_a_firewall_hands_over(g: Group) -> None:
     require(old in g.standbys(), "it still leads")
 
 
-def a_stopped_leader_resigns_and_fails_waiting_calls(g: Group) -> None:
+def a_stopped_leader_resigns_and_fails_waiting_calls(g: Cluster) -> None:
     g.cairn("server", "maintenance", "cs2", "--for", "1h", "--force", "--reason", "test")
     old = g.leader()
     pid, url = g.pid(old), consoles(g)[g.standbys()[0]]
@@ -177,14 +170,14 @@ def a_stopped_leader_resigns_and_fails_waiting_calls(g: Group) -> None:
     require(wait_until(lambda: "is down: stopped" in g.cairn("events")), "the stop was taken for a crash")
 
 
-def service_returns_with_the_quorum(g: Group) -> None:
+def service_returns_with_the_quorum(g: Cluster) -> None:
     url = consoles(g)[g.leader()]
     stopped = g.wait_role("down")[0]
     g.kill("etcd1", "etcd2")
     g.cairn("up", "--only", stopped)
     require(wait_until(lambda: "no etcd quorum" in get(g, url + "api/status")),
             "the refusal lacks its reason")
-    g.up()
+    g.cairn("up", "--masters=3")
     g.standbys()
     for number in range(FILES):
         require((g.directory / "other" / str(number)).read_bytes() == CONTENT, f"file {number} differs")
@@ -196,4 +189,4 @@ if __name__ == "__main__":
     main(bad_flags_are_named, masters_share_one_token, handovers_disturb_no_file_and_no_process,
          rebalancing_outlives_a_frozen_leader, a_drain_outlives_a_killed_leader,
          a_leader_behind_a_firewall_hands_over, a_stopped_leader_resigns_and_fails_waiting_calls,
-         service_returns_with_the_quorum)
+         service_returns_with_the_quorum, etcd=True)

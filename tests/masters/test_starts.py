@@ -7,10 +7,10 @@ import socket
 from pathlib import Path
 
 import pytest
-from cluster import attempt, run, wait_until
 from deployment import Deployment
+from harness import as_uid, attempt, run, wait_until
 
-AS_SERVICE = ["setpriv", "--reuid=1600", "--regid=1600", "--clear-groups"]
+AS_SERVICE = as_uid(1600)
 WAITS = "founds no other"
 
 

@@ -7,9 +7,8 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from group import Group, attempt, main, require, run, wait_until
+from harness import ROOT, Cluster, attempt, main, require, run, wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
 CA = ["--etcd-cacert", "etcd-ca.pem"]
 IDENTITY = ["--etcd-cert", "m1.pem", "--etcd-key", "m1.key"]
 
@@ -27,13 +26,13 @@ def spawn(name: str, *command: str | Path, **environment: str) -> None:
         subprocess.Popen(command, env={**os.environ, **environment}, stdout=log, stderr=log)
 
 
-def start_master(group: Group, port: int, *flags: str) -> None:
+def start_master(group: Cluster, port: int, *flags: str) -> None:
     unused = "http://127.0.0.1:1"
     spawn(str(port), group.binaries / "cairn-master", "--data", str(port), "--listen", f"127.0.0.1:{port}",
           "--etcd-prefix", f"/{port}", *flags, grpc_proxy=unused, https_proxy=unused, no_proxy="")
 
 
-def expect(group: Group, port: int, words: str) -> None:
+def expect(group: Cluster, port: int, words: str) -> None:
     def listing() -> str:
         result = attempt(group.binaries / "cairn", "--master", f"127.0.0.1:{port}", "master", "list",
                          "--json")
@@ -43,7 +42,7 @@ def expect(group: Group, port: int, words: str) -> None:
         raise AssertionError(f"expected '{words}': {listing()}")
 
 
-def the_documented_setup_works(group: Group) -> None:
+def the_documented_setup_works(group: Cluster) -> None:
     for folder in "log", "other":
         (group.directory / folder).mkdir(parents=True)
     os.chdir(group.directory)
@@ -61,7 +60,7 @@ def the_documented_setup_works(group: Group) -> None:
     expect(group, 9400, '"leader": "m1"')
 
 
-def each_mistake_is_named(group: Group) -> None:
+def each_mistake_is_named(group: Cluster) -> None:
     member = "m1.example:12379"
     stranger = ["--etcd-cert", "other/m1.pem", "--etcd-key", "other/m1.key"]
     mistakes = list(enumerate([
@@ -77,12 +76,12 @@ def each_mistake_is_named(group: Group) -> None:
         require(wait_until(lambda: words in Path(f"log/{port}").read_text(), 30), f"{port}: no '{words}'")
 
 
-def a_replaced_certificate_needs_no_restart(group: Group) -> None:
+def a_replaced_certificate_needs_no_restart(group: Cluster) -> None:
     shutil.copy("etcd-ca.pem", "other")
     expect(group, 9401, '"leader": "m1"')
 
 
-def bad_files_fail_the_configuration_check(group: Group) -> None:
+def bad_files_fail_the_configuration_check(group: Cluster) -> None:
     for words, flags in [
         ("absent", ["--etcd-cacert", "absent"]),
         ("holds no certificate", ["--etcd-cacert", "m1.key"]),
@@ -96,4 +95,4 @@ def bad_files_fail_the_configuration_check(group: Group) -> None:
 
 if __name__ == "__main__":
     main(the_documented_setup_works, each_mistake_is_named, a_replaced_certificate_needs_no_restart,
-         bad_files_fail_the_configuration_check)
+         bad_files_fail_the_configuration_check, etcd=True)

@@ -4,7 +4,7 @@ import os
 import subprocess
 
 import pytest
-from cluster import run
+from harness import run
 
 USE = """
 export PATH=/usr/local/bin:/usr/sbin:/usr/bin HOME=/root

@@ -7,8 +7,7 @@ import subprocess
 
 import boto3
 import pytest
-from cluster import attempt, run, wait_until
-from gateway import MIB
+from harness import MIB, attempt, run, wait_until
 
 MASTER = "127.0.0.1:9400"
 NUMBERS = itertools.count()

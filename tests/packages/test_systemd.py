@@ -5,7 +5,7 @@ import os
 import shutil
 
 import pytest
-from cluster import run
+from harness import run
 from machine import AUTOFS, Container
 
 SERVERS = "cairn-master cairn-chunkserver"

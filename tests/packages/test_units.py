@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from cluster import run
+from harness import run
 from machine import Container
 
 PARTS = ("common", "server", "s3")

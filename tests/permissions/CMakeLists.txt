@@ -1,3 +1,2 @@
-# Capabilities and user namespaces against a local directory. The long form: python3 tests/permissions --rounds 10
-add_test(NAME permissions_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/__main__.py $<TARGET_FILE:cairn>)
-set_tests_properties(permissions_test PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77 LABELS "posix;cluster;fuse")
+# Capabilities and user namespaces against a local directory. The long form: tests/with-harness python3 tests/permissions --rounds 10
+cairn_python_test(permissions_test __main__.py ARGS $<TARGET_FILE:cairn> TIMEOUT 600 LABELS posix cluster fuse)

@@ -11,18 +11,15 @@ import random
 import stat
 import subprocess
 import sys
-import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "compat"))
-
-import calls  # noqa: E402
-import guards  # noqa: E402
-from cluster import SKIPPED, Cluster, attempt, enter_namespaces, require, run, wait_until  # noqa: E402
-from identities import ALICE, ALL, BOB, Identity  # noqa: E402
+import calls
+import guards
+from harness import (Cluster, attempt, enter_namespaces, find_binaries, require, run, scratch_directory, skip,
+                     wait_until)
+from identities import ALICE, ALL, BOB, Identity
 
 CONTAINER_ROOT = Identity(0, ALL, container=True)
 MEMBER = Identity(ALICE, groups=(BOB,))
@@ -89,8 +86,7 @@ TRIALS = [
 def add_mount(cluster: Cluster, name: str, *options: str, hidden: bool = False) -> Path:
     mountpoint = cluster.directory / name
     mountpoint.mkdir()
-    master = (cluster.directory / "run/master.address").read_text().strip()
-    command = [cluster.binaries / "cairn-mount", master, mountpoint, "--log-file",
+    command = [cluster.binaries / "cairn-mount", cluster.masters(), mountpoint, "--log-file",
                cluster.directory / "log" / name, "-o", ",".join(["allow_other", *options])]
     if hidden:
         subprocess.Popen(["unshare", "--pid", "--fork", *command, "-f"])
@@ -151,24 +147,16 @@ def main() -> int:
     arguments = parser.parse_args()
     enter_namespaces()
     if attempt("unshare", "--user", "true").returncode != 0:
-        print("skipped: this needs user namespaces")
-        return SKIPPED
+        skip("this needs user namespaces")
     os.umask(0o022)
-    with tempfile.TemporaryDirectory(prefix="cairn-permissions-") as directory:
-        binaries = Path(os.environ.get("CAIRN_BIN_DIR", arguments.cairn.parent)).resolve()
-        cluster = Cluster(Path(directory), binaries)
-        try:
-            cluster.cairn("up", "--chunkservers", "1", "--policy", "replicas=1,write_quorum=1")
+    with scratch_directory() as directory:
+        cluster = Cluster(directory, find_binaries(arguments.cairn))
+        with cluster.running("--chunkservers", "1", "--policy", "replicas=1,write_quorum=1"):
             os.chmod(directory, 0o755)
             here, there = add_mount(cluster, "here"), add_mount(cluster, "there")
             seeds = range(arguments.seed, arguments.seed + arguments.rounds)
             different = compare(cluster, here, there, seeds, arguments.only)
             check_guards(cluster, here, there)
-        finally:
-            for line in Path("/proc/self/mounts").read_text().splitlines():
-                if line.split()[1].startswith(directory + "/"):
-                    attempt("umount", "--lazy", line.split()[1])
-            cluster.cairn("down")
     return 1 if different else 0
 
 

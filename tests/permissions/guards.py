@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from calls import ACL, FILE_CAPABILITY, acl, execute, mount_overlay, opened, outcome
-from cluster import Cluster, attempt, require, run
+from harness import Cluster, attempt, require, run
 from identities import ALICE, ALL, BOB, CAROL, Identity
 
 
@@ -96,11 +96,11 @@ def capabilities_end_at_the_id_map(plain: Path, with_root: Path, without_root: P
 def command_uses_its_capabilities(cluster: Cluster, mount: Path) -> None:
     make(mount / "private", BOB, 0o600)
     program = shutil.copy(cluster.binaries / "cairn", cluster.directory)  # where every user can reach it
-    master = (cluster.directory / "run/master.address").read_text().strip()
+    master = cluster.masters()
     alice = [f"--reuid={ALICE}", f"--regid={ALICE}", "--clear-groups"]
     reader = [*alice, "--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]
     identity = cluster.directory / "alices-host"
-    run(program, "join", cluster.cairn("token", "create", "--role", "host").strip(), "--identity", identity)
+    run(program, "join", cluster.token("host"), "--identity", identity)
     run("chown", "-R", str(ALICE), identity)
     host = ["env", f"CAIRN_IDENTITY={identity}"]
     # The master believes a host. Of a local user it knows only the ids.

@@ -1,6 +1,5 @@
 """Runs a function in a child process with given ids, capabilities and user namespace."""
 
-import ctypes
 import os
 import pickle
 import signal
@@ -10,6 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+from harness.libc import LIBC, checked
 
 CAPABILITIES = {"chown": 0, "dac_override": 1, "dac_read_search": 2, "fowner": 3, "fsetid": 4,
                 "sys_admin": 21, "mknod": 27, "setfcap": 31}
@@ -21,12 +22,6 @@ CONTAINER_MAP = f"0 {ALICE} 1\n{BOB} {BOB} 1\n"
 CLONE_NEWNS, CLONE_NEWUSER = 0x20000, 0x10000000
 PR_SET_KEEPCAPS = 8
 CAPABILITY_VERSION = 0x20080522
-LIBC = ctypes.CDLL(None, use_errno=True)
-
-
-def checked(result: int) -> None:
-    if result < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 @dataclass(frozen=True)

@@ -3,15 +3,12 @@
 import contextlib
 import os
 import shutil
-import sys
 import tempfile
 from pathlib import Path
 
 import pytest
-from cluster import run
-
-sys.path.insert(0, str(Path(__file__).parent))
-from power_site import PowerSite  # noqa: E402
+from harness import need_etcd, run
+from power_site import PowerSite
 
 
 @pytest.fixture
@@ -42,8 +39,8 @@ def memory(scratch):
 def start(binaries, scratch, memory):
     """Takes options of `cairn up` and the keywords of PowerSite. A test calls it once."""
     def started(*options, **keywords):
-        if keywords.get("masters", 1) > 1 and not shutil.which("etcd"):
-            pytest.skip("several masters need etcd")
+        if keywords.get("masters", 1) > 1:
+            need_etcd(pytest.skip)
         site = PowerSite(scratch / "site", binaries, memory, **keywords)
         stack.callback(site.close)
         site.start(*options)

@@ -6,9 +6,9 @@ import subprocess
 import time
 from pathlib import Path
 
-from cluster import run
 from crash_load import Syncs, Workload, sync_tree
 from crash_rules import Version, on_disk, possible
+from harness import as_uid, run
 
 POSTGRES = max(Path("/usr/lib/postgresql").glob("*/bin/postgres"), default=None)
 ACCOUNTS = 100
@@ -93,8 +93,7 @@ class Postgres(Database):
     verify = ("create extension if not exists amcheck; select 'verdict ' || 'ok', "
               "bt_index_check('ledger_pkey', true), bt_index_check('accounts_pkey', true);")
     # Shared memory ends with the namespace, as it would with the power.
-    user = ("unshare", "--ipc", "setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups",
-            "env", "-i", "-C", "/")
+    user = ("unshare", "--ipc", *as_uid("postgres"), "env", "-i", "-C", "/")
 
     def create(self):
         shutil.chown(self.local, "postgres")

@@ -2,10 +2,10 @@
 
 import time
 
-from cluster import wait_until
 from crash_files import Files, Log
 from crash_load import Syncs, Workload
 from crash_rules import Cut
+from harness import wait_until
 
 COLD_BYTES = 1 << 20  # smaller chunks stay replicas
 
@@ -67,8 +67,7 @@ class Snapshots(Workload):
     def step(self, load):
         self.count += 1
         name, began = f"s{self.count:05}", time.monotonic()
-        load.run(self.site.binaries / "cairn", "--dir", self.site.directory, "snapshot", "create",
-                 self.volume, name)
+        load.run(*self.site.command(), "snapshot", "create", self.volume, name)
         self.taken.append((name, began))
 
     def check(self, cut, findings):

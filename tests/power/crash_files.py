@@ -6,9 +6,9 @@ import os
 import shutil
 import time
 
-from cluster import run
 from crash_load import Syncs, Workload, read, sync_tree
 from crash_rules import Version, describe, expectation, explanations, lost_closed_data, on_disk
+from harness import run
 
 CHUNK_BYTES = 2 << 20
 LINE_BYTES = 61

@@ -10,9 +10,9 @@ import shutil
 import time
 import zlib
 
-from cluster import attempt
 from crash_load import Syncs, Workload, read, sync_tree
 from crash_rules import Version, describe, on_disk, possible
+from harness import attempt
 
 
 class Git(Workload):

@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from enum import IntEnum
 
-from cluster import run
+from harness import run
 
 
 class Syncs(IntEnum):

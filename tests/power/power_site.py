@@ -15,8 +15,8 @@ import os
 import signal
 import uuid
 
-from cluster import Cluster, attempt, run, wait_until
-from power_disk import Disk
+from harness import Cluster, attempt, run, wait_until
+from harness.loop_disk import LoopDisk
 
 MNT_FORCE, MNT_DETACH = 1, 2
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
@@ -30,11 +30,11 @@ class PowerSite(Cluster):
         super().__init__(directory, binaries)
         self.top = directory / "mount"
         self.chunkservers = [f"cs{n + 1}" for n in range(chunkservers)]
-        self.masters = [f"master{n + 1}" for n in range(masters)] if masters > 1 else ["master"]
+        self.master_parts = [f"master{n + 1}" for n in range(masters)] if masters > 1 else ["master"]
         self.etcd = ["etcd1", "etcd2", "etcd3"] if masters > 1 else []
         self.mounts = {"mount": ()}
-        self.disks = {part: Disk(images / part, directory / "data" / part, forgetful)
-                      for part in self.chunkservers + self.masters + self.etcd}
+        self.disks = {part: LoopDisk(images / part, directory / "data" / part, forgetful)
+                      for part in self.chunkservers + self.master_parts + self.etcd}
         self.off = set()
         self.options = [f"--masters={masters}", f"--chunkservers={chunkservers}", f"--mount={self.top}",
                         "--mount-flag=-oallow_other", f"--master-flag=--session-lease-ms={lease_ms}"]
@@ -50,10 +50,6 @@ class PowerSite(Cluster):
         self.mounts[name] = options
         return super().mount(name, "--pid-file", self.directory / "run" / f"{name}.pid", *options)
 
-    def attempt(self, *arguments):
-        """Runs a `cairn` command that may fail."""
-        return attempt(self.binaries / "cairn", "--dir", self.directory, *arguments)
-
     def rolled_back(self):
         def complete():
             result = self.attempt("loss", "list", "--rolled-back", "--json")
@@ -67,19 +63,19 @@ class PowerSite(Cluster):
         assert wait_until(complete, 60), answer
         return answer["rolled_back"]
 
-    def running(self):
+    def live_parts(self):
         files = self.directory.glob("run/*.pid")
         return [file.stem for file in files if os.path.exists(f"/proc/{self.pid(file.stem)}")]
 
     def cut(self, *parts):
         """Cuts the power of these parts, or of all, at one moment."""
-        parts = set(parts or [*self.disks, *self.mounts, *self.running()]) - self.off
-        running = parts.intersection(self.running())
+        parts = set(parts or [*self.disks, *self.mounts, *self.live_parts()]) - self.off
+        running = parts.intersection(self.live_parts())
         pids = [self.pid(part) for part in running]
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         for part in running - self.mounts.keys():  # so that none sees its disk fail
-            self.freeze(self.pid(part))
+            self.freeze(part)
         for part in parts & self.disks.keys():
             self.disks[part].cut()
         for pid in pids:
@@ -87,7 +83,7 @@ class PowerSite(Cluster):
         # A thread that invalidates a dirty page waits for its own dead process, unless the mount is aborted.
         for part in parts & self.mounts.keys():
             ctypes.CDLL(None).umount2(bytes(self.directory / part), MNT_FORCE | MNT_DETACH)
-        assert wait_until(lambda: running.isdisjoint(self.running()), pause_s=0.01), self.running()
+        assert wait_until(lambda: running.isdisjoint(self.live_parts()), pause_s=0.01), self.live_parts()
         for part in parts:
             (self.directory / "run" / f"{part}.pid").unlink(missing_ok=True)
         self.off |= parts

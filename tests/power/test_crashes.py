@@ -12,14 +12,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cluster import wait_until
 from crash_databases import POSTGRES, Postgres, Sqlite, SqliteWal
 from crash_features import ColdLog, Snapshots, check_quota, enable_features
 from crash_files import CHUNK_BYTES, Copy, Log, Move, OpenLog, Redirect, Rsync, Sed, SyncedLog, Tar
 from crash_git import Git
 from crash_load import Findings, Load, Syncs
 from crash_rules import Cut
-from power_disk import Disk
+from harness import wait_until
+from harness.loop_disk import LoopDisk
 
 WORKLOADS = Sed, Redirect, Move, Copy, Tar, Rsync, Git, Log, SyncedLog, OpenLog, Sqlite, SqliteWal, Postgres
 # Any three of the four choices occur in all their combinations. The first two variants run by default.
@@ -112,8 +112,8 @@ def test_ext4_keeps_the_rules(scratch, memory):
 
     # With commit=5, most cuts would come before the first commit. With dioread_nolock, a commit during
     # write-back can record a size whose blocks are still unwritten.
-    disk = Disk(memory / "image", scratch / "ext4", forgetful=True,
-                options="data=ordered,auto_da_alloc,dioread_lock,commit=1")
+    disk = LoopDisk(memory / "image", scratch / "ext4", forgetful=True,
+                    options="data=ordered,auto_da_alloc,dioread_lock,commit=1")
     try:
         workloads = [kind(disk.top, memory) for kind in WORKLOADS]
         for seed in seeds(len(VARIANTS)):

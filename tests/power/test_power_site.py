@@ -1,13 +1,13 @@
 """The site's cuts lose what they should, and no more."""
 
 import pytest
-from cluster import run
-from power_disk import Disk
+from harness import run
+from harness.loop_disk import LoopDisk
 
 
 @pytest.mark.parametrize("forgetful", [False, True])
 def test_only_a_forgetful_disk_loses_what_it_was_sent(scratch, memory, forgetful):
-    disk = Disk(memory / "image", scratch / "disk", forgetful)
+    disk = LoopDisk(memory / "image", scratch / "disk", forgetful)
     path = disk.top / "file"
     path.write_bytes(b"x" * 4096)
     run("sync", "-f", path)

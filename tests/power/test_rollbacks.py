@@ -7,7 +7,7 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import attempt, run, wait_until
+from harness import attempt, run, wait_until
 
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
 

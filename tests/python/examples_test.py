@@ -5,7 +5,9 @@ import re
 import subprocess
 import sys
 
-from programs import ROOT, cairn, check, main, run, use
+import cairn
+from harness import ROOT, main, run
+from programs import check, use
 
 
 def example(name, *arguments):
@@ -31,7 +33,7 @@ def counters_get_each_number_once(group):
 
 
 def readers_find_whole_releases(group):
-    files = [group.directory.parent / f"part{number}" for number in range(10)]
+    files = [group.scratch / f"part{number}" for number in range(10)]
     with cairn.connect() as cluster:
         for release in ("v1", "v2", "v3"):
             for file in files:
@@ -72,4 +74,4 @@ def the_manual_runs(group):
 
 if __name__ == "__main__":
     main(start, counters_get_each_number_once, readers_find_whole_releases,
-         tasks_of_dead_workers_are_taken_over, the_manual_runs)
+         tasks_of_dead_workers_are_taken_over, the_manual_runs, etcd=True)

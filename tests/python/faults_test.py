@@ -12,8 +12,10 @@ import subprocess
 import sys
 import time
 
-from programs import ROOT, cairn, check, main, use, wait_until
+import cairn
 from fault_workers import ACCOUNTS, QUEUE, TREE, record
+from harness import ROOT, main, wait_until
+from programs import check, use
 
 ROUNDS = int(os.environ.get("CAIRN_ROUNDS", "4"))
 MASTERS = int(os.environ.get("CAIRN_MASTERS", "3"))
@@ -25,7 +27,7 @@ workers = []
 class Worker:
     def __init__(self, group, role):
         self.role, self.name, self.killed = role, f"{role}{len(workers)}", False
-        self.log = group.directory.parent / self.name
+        self.log = group.scratch / self.name
         self.log.touch()
         self.process = subprocess.Popen(
             [sys.executable, ROOT / "tests/python/fault_workers.py", role, self.name, self.log])
@@ -75,7 +77,7 @@ def kill_one_of_each(group):
 
 
 def start(group):
-    group.up("--master-flag=--session-lease-ms=3000", masters=MASTERS)
+    group.cairn("up", f"--masters={MASTERS}", "--master-flag=--session-lease-ms=3000")
     use(group)
     group.cairn("mkdir", "-p", "/work/receipts")
     group.cairn("policy", "set", "/work", "--chunk-size", "1MiB")
@@ -184,4 +186,4 @@ def the_cluster_is_whole(group):
 
 if __name__ == "__main__":
     main(start, every_client_goes_on_after_each_kill, records_are_read_once_whole_and_in_order,
-         transfers_keep_their_sum, the_feed_rebuilds_the_tree, the_cluster_is_whole)
+         transfers_keep_their_sum, the_feed_rebuilds_the_tree, the_cluster_is_whole, etcd=True)

@@ -2,7 +2,6 @@
 """The Python package and its fsspec file system. Usage: package_test.py FOLDER-OF-PROGRAMS"""
 
 import ctypes
-import errno
 import multiprocessing
 import os
 import pickle
@@ -14,17 +13,12 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import cairn
 import fsspec
-
-from programs import ROOT, cairn, check, main, run, use, wait_until
 from cairn import _native
 from cairn.fs import CairnFileSystem
-
-
-def refused(code, call, *arguments):
-    with check.assertRaises(OSError) as raised:
-        call(*arguments)
-    check.assertEqual(raised.exception.errno, code, raised.exception)
+from harness import ROOT, main, require_error, run, wait_until
+from programs import check, use
 
 
 def start(group):
@@ -76,7 +70,7 @@ def mistakes_change_nothing(group):
         check.assertRaises(LookupError, cluster.open, "/kept", "w", encoding="none")
         check.assertRaises(TypeError, cluster.write, "/kept", 5)
         check.assertRaises(cairn.Conflict, cluster.swap, "/kept", cairn.ABSENT, b"")
-        refused(errno.EINVAL, cluster.producer, "/kept")
+        require_error("EINVAL", cluster.producer, "/kept")
         with check.assertRaises(KeyError), cluster.transaction() as transaction:
             transaction.unlink("/kept")
             raise KeyError
@@ -87,7 +81,7 @@ def mistakes_change_nothing(group):
         check.assertEqual(cluster.get("/kept"), (b"kept", version))
 
         producer = cluster.producer("/records")
-        refused(errno.E2BIG, producer.extend, [b"small", bytes((1 << 20) + 1)])
+        require_error("E2BIG", producer.extend, [b"small", bytes((1 << 20) + 1)])
         check.assertEqual(list(cluster.reader("/records")), [])
 
         group.cairn("feed", "enable", "/")
@@ -95,8 +89,8 @@ def mistakes_change_nothing(group):
         group.cairn("feed", "disable", "/")
         group.cairn("feed", "enable", "/")
         check.assertRaises(cairn.CursorExpired, cluster.watch, "/", cursor)
-    refused(errno.EBADF, producer.append, b"late")
-    refused(errno.EBADF, cluster.stat, "/")
+    require_error("EBADF", producer.append, b"late")
+    require_error("EBADF", cluster.stat, "/")
 
 
 def ctrl_c_ends_a_wait(group):
@@ -109,7 +103,7 @@ def ctrl_c_ends_a_wait(group):
 
 def children_get_sessions_of_their_own(group):
     def child(number):
-        refused(errno.EBADF, inherited.flush)
+        require_error("EBADF", inherited.flush)
         cluster.producer("/forked").append(b"%d" % number)
 
     def keep_busy():
@@ -183,19 +177,19 @@ def fsspec_refuses_what_would_lose_data(group):
     check.assertRaises(shutil.SameFileError, fs.put, str(mount / "set/a"), "/set/a")
     run("umount", mount)
     fs.connection.symlink(".", "/set/link")
-    refused(errno.ELOOP, fs.copy, "/set", "/copy", True)
+    require_error("ELOOP", fs.copy, "/set", "/copy", True)
 
     fs.chmod("/set/private", 0o700)
     os.seteuid(1600)
     user = CairnFileSystem(name="user")
     os.seteuid(0)
     check.assertEqual(user.cat("/set/a"), b"a")
-    refused(errno.EACCES, user.find, "/set")
+    require_error("EACCES", user.find, "/set")
     user.connection.close()
 
-    other = type(group)(group.directory.parent / "other", group.binaries)
+    other = type(group)(group.scratch / "other", group.binaries)
     other.cairn("up")
-    refused(errno.EXDEV, fs.rm, f"cairn://{other.address('master')}/set/a")
+    require_error("EXDEV", fs.rm, f"cairn://{other.address('master')}/set/a")
     check.assertEqual(fs.cat(f"cairn://{group.address('master')}/set/a"), b"a")
     with mock.patch.dict(os.environ, CAIRN_MASTER=other.address("master")):
         check.assertEqual(pickle.loads(pickle.dumps(fs.connection)).read("/set/a"), b"a")
@@ -215,4 +209,5 @@ def an_outage_is_no_missing_file(group):
 if __name__ == "__main__":
     main(start, the_bindings_match_the_header, files_behave_as_local_ones, mistakes_change_nothing,
          ctrl_c_ends_a_wait, children_get_sessions_of_their_own, files_left_open_are_flushed,
-         fsspec_reads_writes_and_moves, fsspec_refuses_what_would_lose_data, an_outage_is_no_missing_file)
+         fsspec_reads_writes_and_moves, fsspec_refuses_what_would_lose_data, an_outage_is_no_missing_file,
+         etcd=True)

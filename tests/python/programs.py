@@ -3,23 +3,16 @@
 import os
 import sys
 import unittest
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "python"), str(ROOT / "tests/masters")]
-import cairn  # noqa: E402
-from group import main, run, wait_until  # noqa: E402
+from harness import find_binaries, skip
 
-__all__ = ["ROOT", "cairn", "check", "main", "run", "use", "wait_until"]
 check = unittest.TestCase()
 
 if os.environ.get("CAIRN_SANITIZE"):
-    print("skipped: Python cannot load a library that is built with a sanitizer")
-    sys.exit(77)
+    skip("Python cannot load a library that is built with a sanitizer")
 
 
 def use(group):
     """Makes it the default cluster of this process and its children."""
-    os.environ.update(CAIRN_MASTER=",".join(group.addresses("master").values()),
-                      CAIRN_LIBRARY=str(group.binaries.parent / "lib/libcairn.so.0"),
-                      PYTHONPATH=str(ROOT / "python"))
+    library = find_binaries(*sys.argv[1:2]).parent / "lib/libcairn.so.0"
+    os.environ.update(CAIRN_MASTER=group.masters(), CAIRN_LIBRARY=str(library))

@@ -11,7 +11,7 @@ import fsspec
 import pytest
 from cairn._fs_search import AllPaths
 from cairn.fs import CairnFileSystem
-from cluster import wait_until
+from harness import wait_until
 
 
 @pytest.fixture

@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import multiprocessing
-import os
 import random
 import signal
 import subprocess
@@ -13,8 +12,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 import cairn
 import pytest
-from cluster import wait_until
-from secured import Secured
+from harness import Cluster, wait_until
 
 ITEMS = 1500
 
@@ -171,9 +169,7 @@ def test_a_signal_ends_every_call_in_an_outage(servers, frozen):
     chance = random.Random(4)
     with cairn.connect(request_timeout=3600, data_timeout=3600) as cluster:
         data, names = blocking_calls(cluster, f"/without-{frozen[0]}")
-        try:
-            for part in frozen:
-                servers.freeze(part)
+        with servers.paused(*frozen):
             # A mkdir needs the master at once; the others do when the brief leases have run out.
             for call in [names[2]] * 6 + names + data if frozen == ["master"] else data:
                 with pytest.raises(KeyboardInterrupt):
@@ -181,9 +177,6 @@ def test_a_signal_ends_every_call_in_an_outage(servers, frozen):
                     with contextlib.suppress(OSError):
                         call()
                     signal.pause()
-        finally:
-            for part in frozen:
-                os.kill(servers.pid(part), signal.SIGCONT)
         servers.wait_healthy()
         cluster.write("/afterwards", b"works")
         assert cluster.read("/afterwards") == b"works"
@@ -194,13 +187,11 @@ def test_closing_after_ctrl_c_does_not_wait_out_an_outage(servers, monkeypatch):
     with cairn.connect(request_timeout=3600, data_timeout=3600) as cluster:
         try:
             with pytest.raises(KeyboardInterrupt), cluster.open("/unwound", "w") as file:
-                for part in ("cs1", "cs2"):
-                    servers.freeze(part)
+                servers.freeze("cs1", "cs2")
                 file.write("x")
                 raise KeyboardInterrupt
         finally:
-            for part in ("cs1", "cs2"):
-                os.kill(servers.pid(part), signal.SIGCONT)
+            servers.thaw("cs1", "cs2")
         assert file.closed
 
 
@@ -244,12 +235,12 @@ def test_work_under_leases_outlasts_a_pause_of_the_master(servers, tmp_path, idl
         end = time.monotonic() + pause_s
         running = [pool.submit(repeat, call) for call in calls]
         time.sleep(pause_s)
-        os.kill(servers.pid("master"), signal.SIGCONT)
+        servers.thaw("master")
         assert [each.exception() for each in running] == [None] * len(calls)
 
 
 def test_the_goodbye_finds_the_next_leader(servers, binaries, tmp_path):
-    group = Secured(tmp_path / "group", binaries)
+    group = Cluster(tmp_path / "group", binaries)
     group.cairn("up", "--no-mount", "--masters", "3", "--master-flag=--session-lease-ms=60000")
     try:
         cluster = cairn.connect(group.masters(), name="leaving")

@@ -7,12 +7,11 @@ import multiprocessing
 import random
 import subprocess
 import time
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import cairn
 import pytest
-from cluster import wait_until
+from harness import wait_until
 
 CHUNK = 1 << 20
 
@@ -227,11 +226,7 @@ def test_the_commands_consume_and_show_the_lag(servers, cluster, volume, log):
     scripts = [f"advance {log} sh 40 {to}\nput {volume}/output b\n" for to in (72, 80, 80)]
     assert [command(servers, "transaction", text=script).returncode for script in scripts] == [2, 0, 7]
     assert [int(one["lag_bytes"]) for one in listed()] == [40]
-    parts = json.loads((servers.directory / "cluster.json").read_text())["parts"]
-    address = next(part["metrics"] for part in parts if part["name"] == "master")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{address}/metrics") as page:
-        assert f'cairn_master_consumer_lag_bytes{{consumer="sh",path="{log}"}} 40' in page.read().decode()
+    assert f'cairn_master_consumer_lag_bytes{{consumer="sh",path="{log}"}} 40' in servers.metrics()
     trimmed = json.loads(command(servers, "record", "trim", log, "--keep", 0, "--json").stdout)
     assert trimmed == {"start": 80, "trimmed_bytes": 80, "held_by": "sh"}
     assert command(servers, "record", "read", log, "--from", 40).returncode == 9

@@ -1,34 +1,22 @@
 #!/usr/bin/env python3
 """`cairn cat --quorum` and `cairn locate` on altered replicas. Usage: read_test.py FOLDER-OF-PROGRAMS"""
 
-import json
 import os
 import random
-import signal
-import subprocess
-import sys
-import urllib.request
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import Secured, attempt, main, require, wait_until  # noqa: E402
+from harness import MIB, Cluster, main, require, wait_until
 
-MIB = 1 << 20
 CHUNK = 2 * MIB
 # CRC-32C's polynomial: adding it to a block leaves the checksum as it is.
 SAME_CHECKSUM = bytes.fromhex("f176ec0501")
 DATA: dict[str, Path] = {}  # by server id
 
 
-def command(cluster: Secured, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return attempt(cluster.binaries / "cairn", "--dir", cluster.directory, *arguments)
-
-
 class Stored:
     """A file of random text."""
 
-    def __init__(self, cluster: Secured, path: str, size: int = 20_000, replicas: int = 3) -> None:
+    def __init__(self, cluster: Cluster, path: str, size: int = 20_000, replicas: int = 3) -> None:
         self.cluster, self.path = cluster, path
         self.text = random.Random(path).randbytes(size // 2).hex()
         (cluster.scratch / "source").write_text(self.text)
@@ -53,7 +41,7 @@ class Stored:
 
     def read(self, flag: str = "--quorum=all") -> str:
         """Checks the content, and returns what was reported."""
-        result = command(self.cluster, "cat", flag, self.path)
+        result = self.cluster.attempt("cat", flag, self.path)
         require(result.returncode == 0 and result.stdout == self.text, f"{self.path}: {result.stderr}")
         return result.stderr
 
@@ -62,12 +50,12 @@ class Stored:
         self.cluster.wait_healthy()
 
 
-def counts(cluster: Secured) -> tuple[int, int]:
+def counts(cluster: Cluster) -> tuple[int, int]:
     status = cluster.json("status")
     return int(status["replicas_outvoted"]), int(status["chunks_disputed"])
 
 
-def start(cluster: Secured) -> None:
+def start(cluster: Cluster) -> None:
     cluster.cairn("up", "--no-mount", "--metrics", "--chunkservers=3", f"--policy=chunk_bytes={CHUNK}")
     parts = {address: name for name, address in cluster.addresses("cs").items()}
     for server in cluster.json("status")["servers"]:
@@ -77,13 +65,13 @@ def start(cluster: Secured) -> None:
         cluster.cairn("policy", "set", "/" + name, policy)
 
 
-def equal_replicas_are_read_in_silence(cluster: Secured) -> None:
+def equal_replicas_are_read_in_silence(cluster: Cluster) -> None:
     for file in (Stored(cluster, "/equal", CHUNK + 10), Stored(cluster, "/empty", 0),
                  Stored(cluster, "/one/file", replicas=1)):
         require(file.read() + file.read("--quorum") == "", f"{file.path} has a report")
 
 
-def locate_leaves_out_holes(cluster: Secured) -> None:
+def locate_leaves_out_holes(cluster: Cluster) -> None:
     with open(cluster.scratch / "sparse", "wb") as file:
         for offset in (0, 3 * CHUNK):
             os.pwrite(file.fileno(), b"data", offset)
@@ -99,7 +87,7 @@ def locate_leaves_out_holes(cluster: Secured) -> None:
     require(cluster.json("locate", "/empty")["chunks"] == [], "an empty file has chunks")
 
 
-def an_outvoted_replica_is_repaired(cluster: Secured) -> None:
+def an_outvoted_replica_is_repaired(cluster: Cluster) -> None:
     file = Stored(cluster, "/r3/outvoted", CHUNK + 20_000)
     file.alter("cs2", CHUNK + 5000)
     report = file.read("--quorum")
@@ -110,7 +98,7 @@ def an_outvoted_replica_is_repaired(cluster: Secured) -> None:
     require(file.path in cluster.cairn("events", "--kind", "replica.outvoted"), "no event")
 
 
-def repair_does_not_spread_a_second_fault(cluster: Secured) -> None:
+def repair_does_not_spread_a_second_fault(cluster: Cluster) -> None:
     file = Stored(cluster, "/twice", CHUNK)
     faults = {"cs3": 100, "cs1": MIB + 100}
     for server, offset in faults.items():
@@ -121,7 +109,7 @@ def repair_does_not_spread_a_second_fault(cluster: Secured) -> None:
     require(file.read() == "" and counts(cluster) == (3, 0), cluster.cairn("events"))
 
 
-def a_mere_reader_gets_a_snapshot_repaired(cluster: Secured) -> None:
+def a_mere_reader_gets_a_snapshot_repaired(cluster: Cluster) -> None:
     file = Stored(cluster, "/frozen")
     cluster.cairn("chmod", "644", file.path)
     cluster.cairn("snapshot", "create", "/", "s")
@@ -133,14 +121,14 @@ def a_mere_reader_gets_a_snapshot_repaired(cluster: Secured) -> None:
         file.require_repair(server, 100)
 
 
-def the_second_of_two_replicas_is_awaited(cluster: Secured) -> None:
+def the_second_of_two_replicas_is_awaited(cluster: Cluster) -> None:
     file = Stored(cluster, "/two/rotten", replicas=2)
     server = file.servers()[0]
     file.alter(server, 100, b"\1")
     require("fails its checksum" in file.read("--quorum") and bool(file.intact(server, 100)), "one sufficed")
 
 
-def nothing_is_guessed(cluster: Secured) -> None:
+def nothing_is_guessed(cluster: Cluster) -> None:
     tie, split = Stored(cluster, "/two/tie", replicas=2), Stored(cluster, "/split")
     spread = Stored(cluster, "/spread", 300_000)
     faults = [(tie, tie.servers()[0], 100), (split, "cs1", 100), (split, "cs2", 200),
@@ -148,23 +136,19 @@ def nothing_is_guessed(cluster: Secured) -> None:
     for file, server, offset in faults:
         file.alter(server, offset)
     for file in (tie, split):
-        result = command(cluster, "cat", "--quorum", file.path)
+        result = cluster.attempt("cat", "--quorum", file.path)
         require((result.returncode, result.stdout) == (1, "") and "majority" in result.stderr, str(result))
     require(spread.read().count("no replica agrees with the majority everywhere") == 3, "no verdict")
     require(counts(cluster) == (4, 3) and "3 chunks differ" in cluster.cairn("status"), str(counts(cluster)))
     require("/split" in cluster.cairn("events", "--kind", "chunk.disputed"), "no event")
-    parts = json.loads((cluster.directory / "cluster.json").read_bytes())["parts"]
-    address = next(part["metrics"] for part in parts if part["name"] == "master")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    wanted = {b"cairn_master_replicas_outvoted_total 4", b"cairn_master_chunks_disputed 3"}
-    require(wait_until(lambda: wanted <= set(opener.open(f"http://{address}/metrics").read().splitlines())),
-            "the metrics are wrong")
+    wanted = {"cairn_master_replicas_outvoted_total 4", "cairn_master_chunks_disputed 3"}
+    require(wait_until(lambda: wanted <= set(cluster.metrics().splitlines())), "the metrics are wrong")
     require(not any(file.intact(server, offset) for file, server, offset in faults), "a replica was replaced")
     cluster.cairn("rm", tie.path, split.path, spread.path)
     require(wait_until(lambda: counts(cluster) == (4, 0)), "removed chunks stay disputed")
 
 
-def bad_arguments_are_refused(cluster: Secured) -> None:
+def bad_arguments_are_refused(cluster: Cluster) -> None:
     cluster.require_refusal("--quorum=all", "cat", "--quorum=2", "/equal")
     cluster.cairn("chmod", "600", "/equal")
     for words in (["locate"], ["cat", "--quorum"]):
@@ -174,12 +158,12 @@ def bad_arguments_are_refused(cluster: Secured) -> None:
         require((result.returncode, result.stdout) == (1, ""), "another user's file was opened")
 
 
-def a_frozen_server_is_passed_over(cluster: Secured) -> None:
+def a_frozen_server_is_passed_over(cluster: Cluster) -> None:
     file = Stored(cluster, "/patient")
     for part in ("cs1", "cs2"):  # one of them is among the first two that are asked
         cluster.freeze(part)
         require(file.read("--quorum") == "", "silence counts as a difference")
-        os.kill(cluster.pid(part), signal.SIGCONT)
+        cluster.thaw(part)
 
 
 if __name__ == "__main__":

@@ -11,28 +11,23 @@ import re
 import signal
 import struct
 import subprocess
-import sys
 import termios
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/security"))
-from secured import Secured, main, require, wait_until  # noqa: E402
+from harness import MIB, ROOT, Cluster, crc32c, main, require, wait_until
 
-MIB, SMALL_CHUNK = 1 << 20, 1 << 16
+SMALL_CHUNK = 1 << 16
 
 
 class Command:
     """A running `cairn record`."""
 
-    def __init__(self, cluster: Secured, *arguments: str, **streams: Any) -> None:
+    def __init__(self, cluster: Cluster, *arguments: str, **streams: Any) -> None:
         pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        self.process: Any = subprocess.Popen(
-            [cluster.binaries / "cairn", "--dir", cluster.directory, "record", *arguments], **pipes | streams)
+        self.process: Any = subprocess.Popen(cluster.command("record", *arguments), **pipes | streams)
 
     def send(self, line: bytes) -> None:
         self.process.stdin.write(line + b"\n")
@@ -51,17 +46,8 @@ class Command:
         return bytes(output or b"")
 
 
-def rows(cluster: Secured, *arguments: str, data: bytes = b"") -> list[Any]:
+def rows(cluster: Cluster, *arguments: str, data: bytes = b"") -> list[Any]:
     return [json.loads(row) for row in Command(cluster, *arguments, "--json").finish(data).splitlines()]
-
-
-def crc32c(data: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
-    return crc ^ 0xFFFFFFFF
 
 
 def frame(offset: int, producer: int, sequence: int, payload: bytes) -> bytes:
@@ -75,14 +61,14 @@ def frame(offset: int, producer: int, sequence: int, payload: bytes) -> bytes:
             + checked(offset + 28 + len(body), struct.pack("<I", crc32c(head + body))))
 
 
-def start(cluster: Secured) -> None:
+def start(cluster: Cluster) -> None:
     cluster.cairn("up", "--no-mount", "--chunkservers", "3", "--master-flag=--session-lease-ms=3000")
     os.chdir(cluster.mount("mount"))
     os.mkdir("small")
     cluster.cairn("policy", "set", "/small", "--chunk-size", "64K")
 
 
-def lines_come_back_at_their_offsets(cluster: Secured) -> None:
+def lines_come_back_at_their_offsets(cluster: Cluster) -> None:
     lines = [b"one", b"", b"\xff\0\x1b[2J\r", b"unterminated"]
     offsets = [row["offset"] for row in rows(cluster, "append", "/q", "--sync", data=b"\n".join(lines))]
     require(Command(cluster, "read", os.path.abspath("q")).finish() == b"\n".join(lines) + b"\n", "the text")
@@ -104,7 +90,7 @@ def lines_come_back_at_their_offsets(cluster: Secured) -> None:
     require(rb"\377\000\033[2J\015" in shown, repr(shown))
 
 
-def any_input_is_split_at_its_delimiter(cluster: Secured) -> None:
+def any_input_is_split_at_its_delimiter(cluster: Cluster) -> None:
     chance = random.Random(1)
     lines = [chance.randbytes(chance.randrange(1 << chance.randrange(16))).replace(b"\0", b"\n")
              for _ in range(500)] + [b""] * 70_000
@@ -116,7 +102,7 @@ def any_input_is_split_at_its_delimiter(cluster: Secured) -> None:
     require(Command(cluster, "read", "-z", "/copy").finish() == data + b"more\0", "the records differ")
 
 
-def long_lines_are_refused(cluster: Secured) -> None:
+def long_lines_are_refused(cluster: Cluster) -> None:
     for path, limit in (("/long", MIB), ("/small/long", SMALL_CHUNK - 36)):
         fitting = b"a\n" + b"x" * limit + b"\n"
         Command(cluster, "append", path).finish(fitting + b"y" * (limit + 1) + b"\nb\n", 1,
@@ -126,7 +112,7 @@ def long_lines_are_refused(cluster: Secured) -> None:
         require(Command(cluster, "read", path).finish() == fitting, "the lines before it")
 
 
-def bad_operands_are_refused(cluster: Secured) -> None:
+def bad_operands_are_refused(cluster: Cluster) -> None:
     Path("text").write_text("plain text\n")
     os.symlink("absent", "dangling")
     for action in ("append", "read"):
@@ -139,7 +125,7 @@ def bad_operands_are_refused(cluster: Secured) -> None:
         Command(cluster, "read", "/q", "--from", offset).finish(code=2, reason=reason)
 
 
-def damage_is_reported_with_a_way_on(cluster: Secured) -> None:
+def damage_is_reported_with_a_way_on(cluster: Cluster) -> None:
     Command(cluster, "append", "/hurt").finish(b"a\nb\nc\n")
     with open("hurt", "r+b") as file:
         os.pwrite(file.fileno(), bytes(40), 40)
@@ -152,7 +138,7 @@ def damage_is_reported_with_a_way_on(cluster: Secured) -> None:
     require(Command(cluster, "read", "/hurt", "--from", "80").finish() == b"c\nd\n", "after the repair")
 
 
-def open_pair(cluster: Secured, path: str) -> tuple[Command, Command]:
+def open_pair(cluster: Cluster, path: str) -> tuple[Command, Command]:
     writer = Command(cluster, "append", path, "--json")
     writer.send(b"a")
     writer.row()
@@ -161,7 +147,7 @@ def open_pair(cluster: Secured, path: str) -> tuple[Command, Command]:
     return writer, reader
 
 
-def followers_end_with_their_file(cluster: Secured) -> None:
+def followers_end_with_their_file(cluster: Cluster) -> None:
     os.mkdir("kept")
     cluster.cairn("policy", "set", "/kept", "--trash", "1h")
     for name in ("removed", "kept/trashed", "replaced"):
@@ -182,7 +168,7 @@ def followers_end_with_their_file(cluster: Secured) -> None:
         command.finish(code=130, reason=reason)
 
 
-def permissions_quotas_and_snapshots_hold(cluster: Secured) -> None:
+def permissions_quotas_and_snapshots_hold(cluster: Cluster) -> None:
     user = cluster.join("user", "user", "--uid", "1000", "--gid", "1000")
     for mode, action in ((0o644, "append"), (0o600, "read")):
         os.chmod("q", mode)
@@ -198,7 +184,7 @@ def permissions_quotas_and_snapshots_hold(cluster: Secured) -> None:
     Command(cluster, "append", "/v/.snapshots/s/q").finish(b"x\n", 1, "read-only")
 
 
-def producers_ride_out_faults(cluster: Secured) -> None:
+def producers_ride_out_faults(cluster: Cluster) -> None:
     Path("small/busy").touch()
     with open(cluster.scratch / "followed", "w") as sink:
         follower = Command(cluster, "read", "/small/busy", "--follow", "--json", stdout=sink)
@@ -246,20 +232,18 @@ def producers_ride_out_faults(cluster: Secured) -> None:
     follower.process.terminate()
 
 
-def an_unconfirmed_record_has_an_unknown_outcome(cluster: Secured) -> None:
+def an_unconfirmed_record_has_an_unknown_outcome(cluster: Cluster) -> None:
     writer = Command(cluster, "append", "/doubt", "--json")
     writer.send(b"a")
     writer.row()
-    for part in ("cs1", "cs2"):
-        cluster.freeze(part)
+    cluster.freeze("cs1", "cs2")
     writer.send(b"b")
     require(wait_until(lambda: fcntl.ioctl(writer.process.stdin, termios.FIONREAD, bytes(4)) == bytes(4)),
             "the line was not read")
     writer.process.send_signal(signal.SIGINT)
     message = next(line for line in writer.process.stderr if line.startswith(b"cairn:"))
     require(b"may be stored: read from offset 40" in message, repr(message))
-    for part in ("cs1", "cs2"):
-        os.kill(cluster.pid(part), signal.SIGCONT)
+    cluster.thaw("cs1", "cs2")
     writer.finish(code=8)
 
 

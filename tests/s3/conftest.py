@@ -1,12 +1,12 @@
 """One cluster for the tests of a file, and a bucket for each."""
 
 import pytest
-from gateway import Site
+from harness.s3 import S3Cluster
 
 
 @pytest.fixture(scope="module")
 def site(namespaces, binaries, tmp_path_factory):
-    with Site.serving(tmp_path_factory.mktemp("site"), binaries) as made:
+    with S3Cluster.serving(tmp_path_factory.mktemp("site"), binaries) as made:
         yield made
 
 

@@ -3,8 +3,8 @@
 import os
 import time
 
-from cluster import attempt, run, wait_until
-from gateway import MIB, Gateway, Site, outcome
+from harness import MIB, attempt, run, wait_until
+from harness.s3 import Gateway, S3Cluster, outcome
 
 
 def test_no_name_link_or_copy_source_reaches_another_tenant(site, bucket):
@@ -99,7 +99,7 @@ def test_the_volumes_rate_limit_applies(site, bucket):
 
 
 def test_cairn_up_prints_a_command_that_works_until_an_open_cluster_is_secured(binaries, site, tmp_path):
-    with Site.started(tmp_path, binaries, "--open", "--s3") as local:
+    with S3Cluster.started(tmp_path, binaries, "--open", "--s3") as local:
         command = local.cairn("up").partition("Try: ")[2]
         run("sh", "-c", command)
         assert (local.top.parent / "demo").is_dir()

@@ -5,8 +5,8 @@ import shutil
 import subprocess
 
 import pytest
-from cluster import run, wait_until
-from gateway import MIB, Gateway
+from harness import MIB, run, wait_until
+from harness.s3 import Gateway
 
 
 @pytest.fixture(scope="module", params=["http", "https"])

@@ -2,8 +2,8 @@
 
 import os
 
-from cluster import run, wait_until
-from gateway import Gateway, outcome
+from harness import run, wait_until
+from harness.s3 import Gateway, outcome
 
 
 def rule(days, **where):

@@ -1,17 +1,16 @@
 """What was answered survives, and what was not leaves the old object and no garbage."""
 
 import contextlib
-import fcntl
 import itertools
 import os
-import struct
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cluster import run, wait_until
-from gateway import MIB, Gateway, Site, answer, outcome
+from harness import MIB, run, wait_until
+from harness.loop_disk import shut_down
+from harness.s3 import Gateway, S3Cluster, answer, outcome
 
 pytestmark = pytest.mark.usefixtures("namespaces")
 
@@ -86,7 +85,7 @@ def test_a_metadata_restore_keeps_keys_and_leaves_no_wrong_etag(site, bucket):
 
 
 def test_without_room_or_a_quorum_the_old_object_stays(binaries, tmp_path):
-    with Site.serving(tmp_path, binaries, "--master-flag=--write-timeout-ms=3s", small_disks=3) as site:
+    with S3Cluster.serving(tmp_path, binaries, "--master-flag=--write-timeout-ms=3s", small_disks=3) as site:
         bucket = site.bucket()
         for key in "fg":
             bucket.put(key, b"old")
@@ -106,7 +105,7 @@ def test_without_room_or_a_quorum_the_old_object_stays(binaries, tmp_path):
 
 
 def test_a_failover_fails_no_put(binaries, tmp_path):
-    with Site.serving(tmp_path, binaries, "--masters=3") as site:
+    with S3Cluster.serving(tmp_path, binaries, "--masters=3") as site:
         bucket = site.bucket()
         with writing(site.gateway, bucket) as results:
             site.kill(site.json("status")["master_group"]["leader"])
@@ -117,33 +116,30 @@ def test_a_failover_fails_no_put(binaries, tmp_path):
 
 
 def test_answered_puts_survive_a_power_cut_of_everything(binaries, tmp_path):
-    site = Site(tmp_path / "cluster", binaries)
+    site = S3Cluster(tmp_path / "cluster", binaries)
     parts = ("master", "cs1", "cs2", "cs3")
     for part in parts:
         run("mkfs.ext4", "-q", tmp_path / part, "2G")
-        site.disk(part).mkdir(parents=True)
+        site.data(part).mkdir(parents=True)
     (tmp_path / "boot").touch()
     run("mount", "--bind", tmp_path / "boot", "/proc/sys/kernel/random/boot_id")
 
     def boot():
         (tmp_path / "boot").write_text(f"{uuid.uuid4()}\n")
         for part in parts:
-            run("mount", "-o", "loop", tmp_path / part, site.disk(part))
+            run("mount", "-o", "loop", tmp_path / part, site.data(part))
         site.cairn("up", "--mount", tmp_path / "mount")
 
     boot()
     site.cairn("volume", "create", "v")
-    site.top = tmp_path / "mount/v"
     with site.with_gateway():
         bucket = site.bucket()
         with writing(site.gateway, bucket) as results:
             site.gateway.process.kill()
             site.kill("mount", *parts)
         for part in parts:
-            disk = os.open(site.disk(part), os.O_RDONLY)
-            fcntl.ioctl(disk, 0x8004587D, struct.pack("I", 2))  # EXT4_IOC_SHUTDOWN, without a flush
-            os.close(disk)
-            run("umount", site.disk(part))
+            shut_down(site.data(part))
+            run("umount", site.data(part))
         boot()
         site.wait_healthy()
         check(bucket.through(Gateway(site).client()), results)

@@ -8,8 +8,8 @@ import zlib
 from pathlib import Path
 
 import pytest
-from cluster import run, wait_until
-from gateway import Gateway, outcome
+from harness import run, wait_until
+from harness.s3 import Gateway, outcome
 
 LONG_AGO = 1_000_000_000
 TEXT = b"the new text\n" * 50

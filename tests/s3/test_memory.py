@@ -8,7 +8,7 @@ import os
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from gateway import Gateway, Signed, answer
+from harness.s3 import Gateway, Signed, answer
 
 
 @pytest.fixture

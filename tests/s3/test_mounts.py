@@ -9,8 +9,8 @@ import random
 import subprocess
 
 import pytest
-from cluster import run
-from gateway import MIB, outcome
+from harness import MIB, run
+from harness.s3 import outcome
 
 
 def write_at(offset):

@@ -8,8 +8,8 @@ import random
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cluster import wait_until
-from gateway import MIB, Gateway, outcome
+from harness import MIB, wait_until
+from harness.s3 import Gateway, outcome
 
 
 @pytest.fixture(scope="module")

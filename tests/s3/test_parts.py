@@ -5,8 +5,8 @@ import hashlib
 import os
 
 import pytest
-from cluster import wait_until
-from gateway import MIB, outcome
+from harness import MIB, wait_until
+from harness.s3 import outcome
 
 
 def chunks(site, *paths):

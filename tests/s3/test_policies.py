@@ -6,7 +6,7 @@ import os
 
 import pytest
 import urllib3
-from gateway import Gateway, Site, outcome
+from harness.s3 import Gateway, S3Cluster, outcome
 
 TAGS = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
 
@@ -90,7 +90,7 @@ def test_a_stored_policy_with_repeated_keys_stays_valid_and_denies(site, bucket)
 
 
 def test_a_policy_that_cannot_be_read_is_not_taken_for_none(namespaces, binaries, tmp_path):
-    with Site.serving(tmp_path, binaries) as site:
+    with S3Cluster.serving(tmp_path, binaries) as site:
         bucket = site.bucket()
         bucket.put("f")
         policy = json.dumps({"Statement": denial(bucket, "GetObject")})

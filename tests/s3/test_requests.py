@@ -9,7 +9,8 @@ import urllib.request
 import zlib
 
 import pytest
-from gateway import MIB, Gateway, Signed, answer, connect, sha256
+from harness import MIB
+from harness.s3 import Gateway, Signed, answer, connect, sha256
 
 TRAILER = {"x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
            "x-amz-trailer": "x-amz-checksum-crc32"}

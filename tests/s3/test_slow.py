@@ -4,7 +4,8 @@ import http.client
 import socket
 import time
 
-from gateway import MIB, Gateway, answer
+from harness import MIB
+from harness.s3 import Gateway, answer
 
 
 def test_more_stalled_transfers_than_turns_hold_up_nobody(site, bucket):

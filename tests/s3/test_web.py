@@ -11,8 +11,8 @@ import threading
 
 import pytest
 import urllib3
-from cluster import attempt, wait_until
-from gateway import Gateway, outcome
+from harness import attempt, wait_until
+from harness.s3 import Gateway, outcome
 
 PAGE = """<script type="module">
 const [put, get, post, closed, framed] = %s;

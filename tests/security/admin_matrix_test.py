@@ -13,8 +13,8 @@ from types import SimpleNamespace
 
 from google.protobuf import symbol_database
 from grpc_link import ABORTED, OK, PERMISSION_DENIED, UNAUTHENTICATED, GrpcLink
-from secured import Secured, attempt, main, require, run, wait_until
-from wire import ROOT, pb
+from harness import ROOT, Cluster, attempt, main, require, run, wait_until
+from harness.wire import pb
 
 OUTSIDER, MEMBER, VIEW, OPERATE, OWN, MASTER = range(6)
 # "Method", "Method.flag" or "Method.ACTION", by the level that they need.
@@ -127,7 +127,7 @@ def start(cluster):
                  cluster.join("reader", "user", "--uid", "1600", "--gid", "1600", "--read-only")]
     w.revoked = cluster.join("revoked", "admin")
     cluster.cairn("identity", "revoke", "revoked")
-    w.elsewhere = Secured(cluster.scratch / "elsewhere", cluster.binaries)
+    w.elsewhere = Cluster(cluster.scratch / "elsewhere", cluster.binaries)
     w.certificate, w.key = cluster.scratch / "console.pem", cluster.scratch / "console.key"
     run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=console", "-addext",
         "subjectAltName=IP:127.0.0.1", "-out", w.certificate, "-keyout", w.key)

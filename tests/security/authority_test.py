@@ -9,20 +9,12 @@ import socket
 import ssl
 import time
 
-from secured import attempt, main, require, run, wait_until
-
-
-def refused(result, reason):
-    require(result.returncode > 0 and reason in result.stderr, f"expected '{reason}': {result}")
+from harness import attempt, main, require, require_failure, run, wait_until
 
 
 def join(cluster, token, name):
     return attempt(cluster.binaries / "cairn", "join", token, "--identity",
                    cluster.scratch / f"identity-{name}")
-
-
-def new_token(cluster, *options):
-    return cluster.cairn("token", "create", "--role", "host", *options).strip()
 
 
 def identities(cluster):
@@ -70,20 +62,20 @@ def bad_requests_make_no_token(cluster):
 
 
 def tokens_run_out(cluster):
-    brief = new_token(cluster, "--expires", "1s")
+    brief = cluster.token("host", "--expires", "1s")
     expired = time.time() + 1
-    twice = new_token(cluster, "--name", "web", "--uses", "2")
+    twice = cluster.token("host", "--name", "web", "--uses", "2")
     for name in ("web", "web-2"):
         require(f"as {name} " in join(cluster, twice, name).stdout, f"{name} did not join")
-    refused(join(cluster, twice, "third"), "used already")
-    withdrawn = new_token(cluster, "--name", "withdrawn")
+    require_failure(join(cluster, twice, "third"), "used already")
+    withdrawn = cluster.token("host", "--name", "withdrawn")
     cluster.cairn("token", "revoke", "withdrawn")
-    refused(join(cluster, withdrawn, "withdrawn"), "revoked")
-    leaked = new_token(cluster)
+    require_failure(join(cluster, withdrawn, "withdrawn"), "revoked")
+    leaked = cluster.token("host")
     cluster.cairn("token", "revoke", leaked)
-    refused(join(cluster, leaked, "leaked"), "revoked")
+    require_failure(join(cluster, leaked, "leaked"), "revoked")
     wait_until(lambda: time.time() > expired)
-    refused(join(cluster, brief, "late"), "expired")
+    require_failure(join(cluster, brief, "late"), "expired")
     cluster.require_refusal("exists", "token", "create", "--role", "host", "--name", "web")
     require(set(identities(cluster)) == {"web", "web-2"}, "a refused join made an identity")
     require(cluster.json("token", "list")["tokens"] == [], "spent tokens are listed")
@@ -91,8 +83,8 @@ def tokens_run_out(cluster):
 
 def a_host_name_does_not_take_a_reserved_name(cluster):
     run("hostname", "db")  # in this test's namespace
-    reserved = new_token(cluster, "--name", "db")
-    require("as host " in join(cluster, new_token(cluster), "other").stdout, "it took the name")
+    reserved = cluster.token("host", "--name", "db")
+    require("as host " in join(cluster, cluster.token("host"), "other").stdout, "it took the name")
     require("as db " in join(cluster, reserved, "db").stdout, "the name was not kept")
 
 
@@ -112,7 +104,7 @@ def no_secret_is_stored_or_logged(cluster):
 
 def local_users_can_be_revoked_and_let_back(cluster):
     cluster.cairn("identity", "revoke", "local:1600")
-    refused(cluster.as_user(1600, "cat", "/file"), "revoked")
+    require_failure(cluster.as_user(1600, "cat", "/file"), "revoked")
     cluster.cairn("volume", "grant", "/", "local:1600", "--read-only")
     require(cluster.as_user(1600, "cat", "/file").stdout == "content", "the grant did not work")
     cluster.require_refusal("every right", "identity", "revoke", "local:0")
@@ -125,14 +117,14 @@ def a_revocation_survives_a_crash(cluster):
     cluster.cairn("identity", "revoke", "web")
     cluster.kill("master")
     cluster.cairn("up")
-    refused(read_as(cluster, "web"), "revoked")
+    require_failure(read_as(cluster, "web"), "revoked")
     require(read_as(cluster, "later").stdout == "content", "a join was lost")
 
 
 def a_wiped_store_does_not_open_the_cluster(cluster):
     cluster.cairn("down")
     shutil.rmtree(cluster.directory / "data/master")
-    cairn = (cluster.binaries / "cairn", "--dir", cluster.directory)
+    cairn = cluster.command()
     attempt(*cairn, "up")  # its chunkserver is refused
     require(cluster.json("security", "status")["mode"] == "enforced", "the new cluster is open")
     require(wait_until(lambda: "restore a backup" in attempt(*cairn, "status").stdout), "no advice")
@@ -140,13 +132,12 @@ def a_wiped_store_does_not_open_the_cluster(cluster):
 
 
 def a_restore_says_that_it_undoes_revocations(cluster):
-    restored = attempt(cluster.binaries / "cairn", "--dir", cluster.directory, "master", "restore",
-                       cluster.scratch / "backup")
+    restored = cluster.attempt("master", "restore", cluster.scratch / "backup")
     require("valid again" in restored.stdout + restored.stderr, f"no warning: {restored}")
     cluster.cairn("up")
     require(read_as(cluster, "web").stdout == "content", "the restored identity does not work")
     cluster.join("successor", "host")
-    refused(read_as(cluster, "later"), "unknown")
+    require_failure(read_as(cluster, "later"), "unknown")
 
 
 def a_lost_key_costs_no_file(cluster):
@@ -165,18 +156,19 @@ def a_lost_key_costs_no_file(cluster):
     require("cluster key" not in cluster.as_user(0, "status").stdout, "the warning stays")
     cluster.cairn("down")
     key.chmod(0o644)
-    refused(master(cluster, data), "have mode 600")
+    require_failure(master(cluster, data), "have mode 600")
     key.chmod(0o600)
     key.write_text("0" * 64)
-    refused(master(cluster, data), "does not fit")
+    require_failure(master(cluster, data), "does not fit")
     os.chown(key, 1600, 1600)
-    refused(master(cluster, data, "--background", "--log-file", cluster.scratch / "log"), f"{key} is ignored")
+    require_failure(master(cluster, data, "--background", "--log-file", cluster.scratch / "log"),
+                    f"{key} is ignored")
     key.unlink()
-    refused(master(cluster, data, "--secure"), "no cluster key")
+    require_failure(master(cluster, data, "--secure"), "no cluster key")
     require("web-2 (host)" in master(cluster, data, "--new-authority").stdout, "it names no machine")
     require((data / "admin-token").read_text() != token, "the admin token stayed")
     cluster.cairn("up")
-    refused(read_as(cluster, "web"), "authority")
+    require_failure(read_as(cluster, "web"), "authority")
     cluster.join("web", "host")
     require(read_as(cluster, "web").stdout == "content", "the file is lost")
     cluster.cairn("master", "backup", cluster.scratch / "second")
@@ -187,7 +179,7 @@ def a_lost_key_costs_no_file(cluster):
 
 def a_failed_first_start_does_not_leave_an_open_cluster(cluster):
     data = cluster.scratch / "failed"
-    refused(master(cluster, data, "--secure", "--cluster-key-file", data / "no/key"), "no/key")
+    require_failure(master(cluster, data, "--secure", "--cluster-key-file", data / "no/key"), "no/key")
     planted = cluster.scratch / "cluster-key"
     planted.touch(0o600)
     planted.write_text("0" * 64)
@@ -199,11 +191,11 @@ def a_failed_first_start_does_not_leave_an_open_cluster(cluster):
 def an_open_backup_can_be_secured_before_it_serves(cluster):
     cairn = serve(cluster, cluster.scratch / "open")
     require("Security: open" in cairn("status").stdout, "the status does not say so")
-    refused(cairn("security", "enforce"), "security enable")
+    require_failure(cairn("security", "enforce"), "security enable")
     backup, data = cluster.scratch / "open-backup", cluster.scratch / "secured"
     cairn("master", "backup", backup)
     require("OPEN" in master(cluster, data, "--secure", "--restore", backup).stderr, "no warning")
-    refused(master(cluster, data, "--new-authority"), "is open")
+    require_failure(master(cluster, data, "--new-authority"), "is open")
     master(cluster, data, "--new-authority", "--secure")
     require("enforced" in serve(cluster, data)("security", "status").stdout, "it is open")
 
@@ -223,9 +215,9 @@ def an_operators_intermediate_signs(cluster):
         run(*f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -keyout {name}.key "
             f"-out {name}.pem {signer}".split())
     data = cluster.scratch / "own"
-    refused(master(cluster, data, "--ca-cert", "ca.pem", "--ca-key", "root.key"), "does not belong")
+    require_failure(master(cluster, data, "--ca-cert", "ca.pem", "--ca-key", "root.key"), "does not belong")
     (cluster.scratch / "both.pem").write_text(run("cat", "ca.pem", "ca.key"))
-    refused(master(cluster, data, "--ca-cert", "both.pem", "--ca-key", "both.pem"), "two files")
+    require_failure(master(cluster, data, "--ca-cert", "both.pem", "--ca-key", "both.pem"), "two files")
     for command in ("link add near type veth", "address add 192.0.2.1/24 dev near", "link set near up"):
         run("ip", *command.split())
     cairn = serve(cluster, data, "--secure", "--ca-cert", "ca.pem", "--ca-key", "ca.key")

@@ -4,9 +4,8 @@
 import json
 import shutil
 import subprocess
-import sys
 
-from secured import attempt, main, require, run, wait_until
+from harness import attempt, main, require, run, wait_until
 
 ETCD = "127.0.0.1:2379"
 ADDRESSES = {f"m{n}": f"127.0.0.1:{9400 + n}" for n in (1, 2, 3)}
@@ -144,9 +143,6 @@ def identities_outlive_etcd(cluster):
 
 
 if __name__ == "__main__":
-    if not shutil.which("etcd") or not shutil.which("etcdctl"):
-        print("skipped: this needs etcd and etcdctl (scripts/install-packages)")
-        sys.exit(77)
     main(three_empty_masters_make_one_authority, enabling_does_not_lose_failover_silently,
          an_empty_standby_learns_that_the_cluster_is_secure, a_new_authority_shuts_out_the_old_key,
-         identities_outlive_etcd)
+         identities_outlive_etcd, etcd=True)

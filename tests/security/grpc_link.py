@@ -4,8 +4,8 @@ import struct
 import urllib.parse
 from collections import namedtuple
 
-from secured import require
-from wire import Link
+from harness import require
+from harness.wire import Link
 
 OK, PERMISSION_DENIED, ABORTED, UNAUTHENTICATED = 0, 7, 10, 16
 DATA, HEADERS, SETTINGS, PING, WINDOW_UPDATE = 0, 1, 4, 6, 8

@@ -5,7 +5,6 @@ import glob
 import json
 import os
 import shutil
-import signal
 import socket
 import subprocess
 import textwrap
@@ -13,13 +12,9 @@ import time
 from pathlib import Path
 from unittest import mock
 
-from secured import Secured, attempt, main, require, run, wait_until
+from harness import Cluster, as_uid, attempt, main, require, run, wait_until
 
 SERVICE_UID = 1700
-
-
-def as_uid(uid):
-    return ["setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups"]
 
 
 def cairn(cluster, *arguments, uid=0):
@@ -34,10 +29,6 @@ def works(result):
 
 def fails(result, code, reason):
     require(result.returncode == code and reason in result.stderr, f"expected {code}, '{reason}': {result}")
-
-
-def token(cluster, role, name):
-    return cluster.cairn("token", "create", "--role", role, "--name", name).strip()
 
 
 def shown(cluster, directory):
@@ -58,7 +49,7 @@ def start(cluster):
 
 
 def a_pasted_token_works_and_a_damaged_one_changes_nothing(cluster):
-    text = token(cluster, "host", "pasted")
+    text = cluster.token("host", "--name", "pasted")
     for wrong, reason in ((text[:-9], "copy all of it"), (text[3:], "not a join token"), ("-", "not a join")):
         result = cairn(cluster, "join", wrong, "--identity", "pasted")
         fails(result, 2, reason)
@@ -74,7 +65,7 @@ def a_pasted_token_works_and_a_damaged_one_changes_nothing(cluster):
 
 
 def a_wrong_directory_does_not_use_up_the_token(cluster):
-    text = token(cluster, "chunkserver", "misplaced")
+    text = cluster.token("chunkserver", "--name", "misplaced")
     os.mkdir("public")
     os.chmod("public", 0o777)
     fails(cairn(cluster, "join", text, "--identity", "pasted"), 1, "another cluster, role")
@@ -87,7 +78,7 @@ def a_wrong_directory_does_not_use_up_the_token(cluster):
 
 
 def a_join_that_failed_after_the_answer_can_be_repeated(cluster):
-    command = ("join", token(cluster, "host", "halfway"), "--identity", "halfway")
+    command = ("join", cluster.token("host", "--name", "halfway"), "--identity", "halfway")
     os.makedirs("halfway/certificate.pem")
     fails(cairn(cluster, *command), 1, "certificate.pem")
     require("halfway" in cluster.cairn("identity", "list"), "the master was not asked")
@@ -97,25 +88,25 @@ def a_join_that_failed_after_the_answer_can_be_repeated(cluster):
 
 
 def only_the_right_master_hears_the_token(cluster):
-    other = Secured(cluster.scratch / "other", cluster.binaries)
+    other = Cluster(cluster.scratch / "other", cluster.binaries)
     other.cairn("up", "--chunkservers", "1")
-    command = ("join", token(cluster, "host", "careful"), "--identity", "careful", "--master")
+    command = ("join", cluster.token("host", "--name", "careful"), "--identity", "careful", "--master")
     fails(cairn(cluster, *command, other.masters()), 4, "no master of the token's cluster")
     other.freeze("master")
     works(cairn(cluster, *command, f"{other.masters()},{cluster.masters()}"))
     works(cairn(cluster, "ls", "/", "--master", f"{other.masters()},{cluster.masters()}"))
-    os.kill(other.pid("master"), signal.SIGCONT)
+    other.thaw("master")
     fails(other.as_identity("careful", "ls", "/"), 4, "careful")
 
     for each in (cluster, other):
-        works(cairn(cluster, "join", token(each, "host", "usual")))
+        works(cairn(cluster, "join", each.token("host", "--name", "usual")))
     fails(cairn(cluster, "status"), 2, "several clusters")
     other.cairn("down")
     shutil.rmtree("/etc/cairn")
 
 
 def a_joined_machine_needs_no_options(cluster):
-    works(cairn(cluster, "join", token(cluster, "host", "workstation")))
+    works(cairn(cluster, "join", cluster.token("host", "--name", "workstation")))
     works(cairn(cluster, "mkdir", "/joined"))
     works(cairn(cluster, "token", "list"))  # root is still the local administrator
     os.mkdir("mnt")
@@ -131,7 +122,7 @@ def a_joined_machine_needs_no_options(cluster):
 
 def a_valid_identity_is_not_replaced(cluster):
     directory = cluster.join("first", "host")
-    command = ("join", token(cluster, "host", "next"), "--identity", directory)
+    command = ("join", cluster.token("host", "--name", "next"), "--identity", directory)
     fails(cairn(cluster, *command), 1, "valid identity first")
     run(cluster.binaries / "cairn-mount", cluster.masters(), "mnt", "-o", f"identity={directory}",
         "--log-file", cluster.directory / "log" / "first")
@@ -148,13 +139,13 @@ def a_valid_identity_is_not_replaced(cluster):
 
 
 def an_identity_of_a_former_authority_is_named(first):
-    cluster = Secured(first.scratch / "renewed", first.binaries)
+    cluster = Cluster(first.scratch / "renewed", first.binaries)
     cluster.cairn("up", "--chunkservers", "1")
-    joined = json.loads(works(cairn(cluster, "join", "--json", token(cluster, "host", "stale"))))
+    joined = json.loads(works(cairn(cluster, "join", "--json", cluster.token("host", "--name", "stale"))))
     cluster.cairn("down")
     run(cluster.binaries / "cairn-master", "--data", cluster.directory / "data/master", "--new-authority")
     cluster.require_refusal(joined["directory"], "up")
-    works(cairn(cluster, "join", token(cluster, "host", "fresh")))
+    works(cairn(cluster, "join", cluster.token("host", "--name", "fresh")))
     cluster.cairn("up")
     address = cluster.masters()
     cluster.cairn("down")
@@ -189,7 +180,7 @@ def an_identity_means_tls_or_nothing(cluster):
 def root_joins_for_the_packaged_user(cluster):
     previous = os.umask(0o077)
     for role in ("chunkserver", "master"):
-        works(cairn(cluster, "join", token(cluster, role, f"packaged-{role}")))
+        works(cairn(cluster, "join", cluster.token(role, "--name", f"packaged-{role}")))
     os.umask(previous)
     key, = glob.glob("/etc/cairn/identities/*/key.pem")
     for path in (key, "/var/lib/cairn/cluster-key"):

@@ -8,8 +8,10 @@ import socket
 import subprocess
 import threading
 import time
+from pathlib import Path
 
-from secured import attempt, main, require, run, wait_until
+from harness import attempt, main, new_certificate, require, run, wait_until
+from harness.load import ThreadLoad
 
 SECRET = "confidential-payroll"
 MASTERS = "10.78.0.1:9400,10.78.0.2:9400"
@@ -70,6 +72,10 @@ class Machine:
         return sorted(master["role"] for master in listed.get("masters", []))
 
 
+def content(turn):
+    return f"{SECRET} {turn}\n".encode() * (20_000 if turn % 4 == 0 else 10)
+
+
 class Capture(threading.Thread):
     """Of every link in the test's own network namespace."""
 
@@ -86,37 +92,7 @@ class Capture(threading.Thread):
                 self.readable += SECRET.encode() in packet
 
 
-class Load(threading.Thread):
-    """One machine writes, to new files and to one that stays open, and another reads."""
-
-    def __init__(self):
-        super().__init__(daemon=True)
-        self.turns, self.error, self.stop = 0, None, False
-
-    def run(self):
-        writer, reader = machines["early"].mount, machines["late"].mount
-        try:
-            with open(f"{writer}/journal", "wb", buffering=0) as journal:
-                while not self.stop:
-                    name = f"{SECRET}-{self.turns % 7}"
-                    content = f"{SECRET} {self.turns}\n".encode() * (20_000 if self.turns % 4 == 0 else 10)
-                    with open(f"{writer}/{name}", "wb") as file:
-                        file.write(content)
-                    with open(f"{reader}/{name}", "rb") as file:
-                        require(file.read() == content, f"turn {self.turns} reads other bytes")
-                    journal.write(b".")
-                    os.fsync(journal.fileno())
-                    self.turns += 1
-        except Exception as error:
-            self.error = error
-
-    def goes_on(self):
-        goal = self.turns + 8
-        require(wait_until(lambda: self.error or self.turns >= goal) and not self.error,
-                f"the load stopped at turn {self.turns}: {self.error!r}")
-
-
-capture, load = Capture(), Load()
+capture, load = Capture(), ThreadLoad(SECRET, content, files=7)
 
 
 def each_machine_joins_with_one_command(cluster):
@@ -125,9 +101,7 @@ def each_machine_joins_with_one_command(cluster):
     run("ip", "address", "add", "10.78.0.254/24", "dev", "br0")
     capture.start()
     pem = cluster.scratch / "etcd.pem"
-    pem.write_text(run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                       "-nodes", "-subj", "/CN=etcd", "-addext", "subjectAltName=IP:10.78.0.254",
-                       "-keyout", "-"))
+    pem.write_text(new_certificate("etcd", "-addext", "subjectAltName=IP:10.78.0.254", "-keyout", "-"))
     subprocess.Popen(["etcd", f"--data-dir={cluster.scratch}/etcd", f"--listen-client-urls=https://{ETCD}",
                       f"--advertise-client-urls=https://{ETCD}", f"--cert-file={pem}", f"--key-file={pem}"],
                      stderr=subprocess.DEVNULL, env={"PATH": os.environ["PATH"]})
@@ -162,28 +136,25 @@ def keys_and_certificates_rotate_under_load(cluster):
         files = (path for path in (machines["s2"].folder / "etc").rglob("*") if path.is_file())
         return {path.read_bytes() for path in files if path.suffix == ".pem"}
 
-    load.start()
+    load.start(Path(machines["early"].mount), Path(machines["late"].mount))
     before = certificates()
     for _ in range(3):
-        load.goes_on()
+        load.require_progress()
         machines["m1"].cairn("security", "rotate-keys")
     require(wait_until(lambda: certificates() != before, 30), "no certificate was renewed")
-    load.goes_on()
+    load.require_progress()
 
 
 def the_leader_dies_under_load(cluster):
     machines["m1"].daemon.kill()
-    load.goes_on()
+    load.require_progress()
     machines["m2"].cairn("security", "rotate-keys")
     alone = machines["m1"].attempt("status")
     require("its own master" in alone.stdout + alone.stderr, str(alone))
     machines["m1"].cairn("join", machines["m2"].cairn("token", "create", "--role", "admin").strip())
     machines["m1"].cairn("token", "list")
-    load.goes_on()
-    load.stop = True
-    load.join()
-    require(not load.error, repr(load.error))
-    require(os.path.getsize(f"{machines['late'].mount}/journal") == load.turns, "the journal lost a write")
+    load.require_progress()
+    load.finish()
 
 
 def the_links_carried_no_name_or_content(cluster):

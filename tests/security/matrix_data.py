@@ -4,9 +4,9 @@ import select
 import socket
 import struct
 
-from data_wire import HELLO, TYPES, DataLink, capabilities, listed, numbers, read_request, stamped
-from secured import require, wait_until
-from wire import Link
+from harness import require, wait_until
+from harness.data_wire import HELLO, TYPES, DataLink, capabilities, listed, numbers, read_request, stamped
+from harness.wire import Link
 
 CONTENT = b"contents"
 ANY, READS, WRITES, CLUSTER = "any valid identity", "reads", "writes", "all volumes"

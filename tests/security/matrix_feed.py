@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from secured import require
-from wire import code, pb
+from harness import require
+from harness.wire import code, pb
 
 
 def check(world: Any) -> None:

@@ -2,8 +2,8 @@
 
 import copy
 
-from secured import require
-from wire import code, pb
+from harness import require
+from harness.wire import code, pb
 
 REFUSALS = ("access_denied", "read_only", "not_permitted")
 VOLUME_OWNER = 1700

@@ -11,9 +11,9 @@ import matrix_data
 import matrix_feed
 import matrix_snapshots
 import matrix_transactions
+from harness import main, require, run
+from harness.wire import FRAMES, WIRE_VERSION, Ended, Link, code, pb
 from matrix_world import World
-from secured import main, require, run
-from wire import FRAMES, WIRE_VERSION, Ended, Link, code, pb
 
 NAMES, READS, CHANGES, OWN = "names", "reads", "changes", "acts only on what the session may use"
 NAMING_FIELD = re.compile(r"(new_)?parent|inodes?|directory|chunks?")

@@ -3,8 +3,8 @@
 import os
 from types import SimpleNamespace
 
-from secured import Secured
-from wire import Session
+from harness import Cluster
+from harness.wire import Session
 
 
 class World:
@@ -25,7 +25,7 @@ class World:
         self.chunkserver = cluster.join("server", "chunkserver")
         revoked = cluster.join("revoked", "host", "--volume", "a")
         cluster.cairn("identity", "revoke", "revoked")
-        elsewhere = Secured(cluster.scratch / "elsewhere", cluster.binaries)
+        elsewhere = Cluster(cluster.scratch / "elsewhere", cluster.binaries)
         elsewhere.cairn("up", "--no-mount", "--chunkservers", "1")
         self.outsiders = {"plaintext": "plaintext", "no certificate": "no certificate", "revoked": revoked,
                           "another cluster's": elsewhere.join("foreign", "admin")}

@@ -3,12 +3,11 @@
 
 import os
 
-from secured import attempt, main, require
+from harness import as_uid, attempt, main, require
 
 
 def readable_by_others(*paths):
-    return attempt("setpriv", "--reuid=1600", "--regid=1600", "--clear-groups", "find", *paths,
-                   "-type", "f", "-readable").stdout.split()
+    return attempt(*as_uid(1600), "find", *paths, "-type", "f", "-readable").stdout.split()
 
 
 def stores_backups_and_keys_are_private(cluster):

@@ -5,13 +5,11 @@ import base64
 import hmac
 import json
 import os
-import signal
 import struct
-import urllib.request
 from pathlib import Path
 
-from secured import attempt, main, require, run, wait_until
-from wire import Link, code, crc32c, pb
+from harness import attempt, crc32c, main, metrics_page, require, require_failure, run, wait_until
+from harness.wire import Link, code, pb
 
 MASTER = "127.0.0.1:9400"
 ROLES = dict(master=pb.ROLE_MASTER, admin=pb.ROLE_ADMIN, chunkserver=pb.ROLE_CHUNKSERVER, host=pb.ROLE_HOST)
@@ -25,10 +23,6 @@ def try_cairn(*words):
 
 def cairn(*words):
     return json.loads(run("bin/cairn", "--master", MASTER, *words, "--json"))
-
-
-def refused(result, reason):
-    require(result.returncode > 0 and reason in result.stderr, f"expected '{reason}': {result}")
 
 
 def invite(*options):
@@ -80,14 +74,8 @@ class Machine:
 
 def start(program, *options, name=None):
     name = name or program
-    run(f"bin/cairn-{program}", "--background", "--pid-file", Path(f"{name}.pid").absolute(), "--log-file",
-        Path(f"cluster/log/{name}").absolute(), *options)
-
-
-def stop(program):
-    pid = int(Path(f"{program}.pid").read_text())
-    os.kill(pid, signal.SIGKILL)
-    require(wait_until(lambda: not Path(f"/proc/{pid}").exists()), f"the {program} still runs")
+    run(f"bin/cairn-{program}", "--background", "--pid-file", Path(f"cluster/run/{name}.pid").absolute(),
+        "--log-file", Path(f"cluster/log/{name}").absolute(), *options)
 
 
 def start_master(data="meta"):
@@ -105,7 +93,7 @@ def start_chunkserver(machine, identity):
 
 def invitations_are_checked(cluster):
     os.chdir(cluster.scratch)
-    Path("cluster/log").mkdir(parents=True)
+    run("mkdir", "-p", "cluster/log", "cluster/run")
     Path("nsswitch.conf").write_text("passwd: files\ngroup: files\nhosts: files\n")
     run("mount", "--bind", "nsswitch.conf", "/etc/nsswitch.conf")
     start_master()
@@ -113,7 +101,7 @@ def invitations_are_checked(cluster):
                              ("needs a value", "--role", ""), ("needs a value", "--replace", ""),
                              ("no machine", "--replace", "nobody"), ("--uses", "--uses", "0"),
                              ("--role client", "--role", "chunkserver", "--volume", "/")):
-        refused(try_cairn("machine", "invite", *options), reason)
+        require_failure(try_cairn("machine", "invite", *options), reason)
     require(cairn("machine", "invite", "--volume", "/:ro", "--dry-run")["roles"] == ["client"], "too wide")
     require(not cairn("token", "list")["tokens"], "a token was made")
 
@@ -122,7 +110,7 @@ def a_machine_token_is_no_plain_token(_):
     token = invite()
     require("machine:chunkserver,client" in try_cairn("token", "list").stdout, "it is not listed")
     for text in (token, plain_token(token, "host", decode(token).secret)):
-        refused(try_cairn("join", text, "--identity", "unused"), "cairn machine join")
+        require_failure(try_cairn("join", text, "--identity", "unused"), "cairn machine join")
     cairn("token", "revoke", token)
     Machine("c", "127.0.0.9", "client", token).is_refused("revoked", "ENROL")
     plain = cairn("token", "create", "--role", "host")["token"]
@@ -155,11 +143,11 @@ def a_revoked_identity_stays_revoked(_):
     require(client.join("host", "c").returncode == 0, "the join cannot be repeated")
     cairn("identity", "revoke", "host@c")
     require("revoked" in str(client.ask("ENROL").warnings), "no warning")
-    refused(client.join("host", "c"), "revoked")
-    refused(client.join("host", "c-again"), "used already")
+    require_failure(client.join("host", "c"), "revoked")
+    require_failure(client.join("host", "c-again"), "used already")
 
 
-def a_new_machine_takes_over_the_disks(_):
+def a_new_machine_takes_over_the_disks(cluster):
     old = Machine("s", "127.0.0.2", "chunkserver", invite())
     old.ask("ENROL")
     old.ask("SYNC", report=dict(set_up=True))
@@ -169,14 +157,15 @@ def a_new_machine_takes_over_the_disks(_):
     new = machines["s"] = Machine("s", "127.0.0.3", "chunkserver", invite("--replace", "s"))
     run("bin/cairn", "--master", MASTER, "policy", "set", "/", "replicas=1,write_quorum=1")
     run("bin/cairn", "--master", MASTER, "cp", "nsswitch.conf", "cairn:/file")
-    refused(try_cairn("machine", "remove", "s"), "server drain cs1 --wait` and `cairn server remove cs1`")
-    refused(try_cairn("machine", "invite", "--replace", "s"), "holds replicas")
+    require_failure(try_cairn("machine", "remove", "s"),
+                    "server drain cs1 --wait` and `cairn server remove cs1`")
+    require_failure(try_cairn("machine", "invite", "--replace", "s"), "holds replicas")
     new.is_refused("holds replicas", "ENROL")
     require("server remove cs1" in str(cairn("machine", "remove", "s", "--force", "--dry-run")), "no advice")
     other = Machine("t", "127.0.0.4", "chunkserver", invite())
     other.is_refused("has this address", "ENROL", host="127.0.0.2")
     require(other.ask("PREVIEW", servers=[1]).servers[0].owner == "chunkserver@s", "the disks seem free")
-    stop("chunkserver")
+    cluster.kill("chunkserver")
     require(wait_until(lambda: code(new.send("PREVIEW")) == "ok"), "the replacement is refused")
     require(not new.ask("PREVIEW", servers=[1]).servers[0].owner, "the disks seem taken")
     require(listed()["s"]["state"] == "down", "it is not down")
@@ -199,19 +188,17 @@ def problems_are_shown(_):
     require("machine s: disk" in str(status["warnings"]) and "machine c" in str(status["notes"]), str(status))
     problem = listed()["s"]["problem"]
     require(len(problem.encode()) <= 1000 and "\n" not in problem, problem)
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    require(wait_until(lambda: b"machine_warnings 1" in direct.open("http://127.0.0.1:9401/metrics").read()),
-            "the metric is wrong")
+    require(wait_until(lambda: "machine_warnings 1" in metrics_page("127.0.0.1:9401")), "the metric is wrong")
 
 
-def removal_survives_a_crash(_):
+def removal_survives_a_crash(cluster):
     late = Machine("late", "::1", "client", invite())
     late.ask("ENROL")
     require(cairn("machine", "remove", "late")["changed"], "nothing changed")
-    stop("master")
+    cluster.kill("master")
     start_master()
     require(not cairn("machine", "remove", "late")["changed"] and list(listed()) == ["c", "s"], "it is back")
-    refused(late.join("host", "late"), "revoked")
+    require_failure(late.join("host", "late"), "revoked")
     require(try_cairn("fsck").returncode == 0, "fsck complains")
 
 
@@ -250,12 +237,12 @@ def the_advice_on_a_drained_server_ends_healthy(_):
             try_cairn("status").stdout)
 
 
-def a_restore_and_a_new_authority_forget_machines(_):
+def a_restore_and_a_new_authority_forget_machines(cluster):
     cairn("master", "backup", Path("backup").absolute())
     young = Machine("young", "::1", "client", invite())
     young.ask("ENROL")
     young.join("host", "young")
-    stop("master")
+    cluster.kill("master")
     offline = ("bin/cairn-master", "--data", "restored", "--cluster-key-file", Path("key").absolute())
     run(*offline, "--restore", "backup")
     start_master("restored")
@@ -264,7 +251,7 @@ def a_restore_and_a_new_authority_forget_machines(_):
     young.token = invite()
     young.ask("ENROL")
     require("host@young " in young.join("host", "young").stdout, "it cannot join again")
-    stop("master")
+    cluster.kill("master")
     require("--adopt" in run(*offline, "--new-authority"), "no advice")
     start_master("restored")
     young.is_refused("unknown", "ENROL")

@@ -1,29 +1,15 @@
 #!/usr/bin/python3
 """What mounts and sessions of hosts and users can do, and what happens when their rights change."""
 
-import errno
 import fcntl
 import os
 import socket
 from contextlib import suppress
 
-from secured import Secured, main, require, run, wait_until
-from wire import Ended, Session, code, pb
+from harness import Cluster, error_of, main, require, require_error, run, wait_until
+from harness.wire import Ended, Session, code, pb
 
 identities, mounts = {}, {}
-
-
-def error_of(call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return errno.errorcode[error.errno]
-    return None
-
-
-def require_error(wanted, call, *arguments):
-    got = error_of(call, *arguments)
-    require(got == wanted, f"{call}{arguments}: wanted {wanted}, got {got}")
 
 
 def make(name, mode, owner=1500, group=1500):
@@ -183,7 +169,7 @@ def a_revoked_mount_fails_and_says_why(cluster):
 
 
 def an_identity_without_volumes_gets_no_totals(first):
-    cluster = Secured(first.scratch / "plain", first.binaries)
+    cluster = Cluster(first.scratch / "plain", first.binaries)
     cluster.cairn("up", "--no-mount", "--chunkservers", "1")
     identity = cluster.join("bare", "host")
     for change, shown in (("--read-only", True), ("--revoke", False)):
@@ -206,7 +192,7 @@ def a_tenants_policies_stay_within_its_volumes(cluster):
 
 def root_squash_spares_administrators(first):
     for name, *options in (("open", "--open"), ("secure",)):
-        cluster = Secured(first.scratch / name, first.binaries)
+        cluster = Cluster(first.scratch / name, first.binaries)
         cluster.cairn("up", "--no-mount", "--chunkservers", "1", "--master-flag=--root-squash", *options,
                       "--policy", "replicas=1,write_quorum=1")
         cluster.cairn("policy", "set", "/", "trash=7d")
@@ -219,7 +205,7 @@ def root_squash_spares_administrators(first):
 
 
 def an_open_cluster_is_not_sent_the_token_needlessly(first):
-    cluster = Secured(first.scratch / "captured", first.binaries)
+    cluster = Cluster(first.scratch / "captured", first.binaries)
     cluster.cairn("up", "--open", "--no-mount", "--only", "master")
     token = (cluster.directory / "data/master/admin-token").read_bytes().strip()
     for *command, sends in (("policy", "get", "/", False), ("policy", "set", "/", "trash=1d", False),

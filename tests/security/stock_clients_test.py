@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """An ordinary TLS client, with strict verification, against every port of a secure cluster."""
 
-import json
 import socket
 import ssl
 
-from secured import main, require
+from harness import main, require
 
 
 def connect(cluster, address, name, alpn, newest=ssl.TLSVersion.TLSv1_3):
@@ -48,10 +47,8 @@ def servers_speak_only_tls_13_and_prove_their_role(cluster):
 
 
 def metrics_come_over_https_and_http(cluster):
-    parts = json.loads((cluster.directory / "cluster.json").read_text())["parts"]
-    addresses = {part["name"]: part["metrics"] for part in parts}
     for part, name in (("master", "localhost"), ("cs1", "chunkserver.cairn"), ("mount", "admin.cairn")):
-        address = addresses[part]
+        address = cluster.address(part, "metrics")
         refused("protocol version", cluster, address, name, "http/1.1", ssl.TLSVersion.TLSv1_2)
         for secure in (True, False):
             with connect(cluster, address, name, "http/1.1") if secure else plain(address) as link:

@@ -10,12 +10,13 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
-from data_wire import DataLink
-from secured import attempt, main, require, run, wait_until
+from harness import as_uid, attempt, main, require, run, wait_until
+from harness.data_wire import DataLink
+from harness.load import ThreadLoad
 
 CLONE_NEWNET = 0x40000000
 FAR = "10.79.0.2:9400"
-AS_OTHER_USER = ["setpriv", "--reuid=1600", "--regid=1600", "--clear-groups"]
+AS_OTHER_USER = as_uid(1600)
 world = SimpleNamespace()
 
 
@@ -54,32 +55,9 @@ def forward_from_afar(master):
     threading.Thread(target=serve, daemon=True).start()
 
 
-class Load(threading.Thread):
-    def __init__(self, writer, reader):
-        super().__init__(daemon=True)
-        self.writer, self.reader, self.turns, self.error, self.stop = writer, reader, 0, None, False
-        self.start()
-
-    def run(self):
-        try:
-            with open(self.writer / self.name, "wb", buffering=0) as journal:
-                while not self.stop:
-                    name, content = f"{self.name}.{self.turns % 5}", os.urandom(1 << self.turns % 20)
-                    (self.writer / name).write_bytes(content)
-                    require((self.reader / name).read_bytes() == content, "other bytes were read")
-                    journal.write(b".")
-                    os.fsync(journal.fileno())
-                    self.turns += 1
-            require((self.reader / self.name).read_bytes() == b"." * self.turns, "the journal lost a write")
-        except Exception as error:
-            self.error = error
-
-
 def load_goes_on():
     for load in world.loads:
-        goal = load.turns + 10
-        require(wait_until(lambda: load.error or load.turns >= goal) and not load.error,
-                f"the load stopped at turn {load.turns}: {load.error!r}")
+        load.require_progress()
 
 
 def status_of(cluster, mount):
@@ -97,8 +75,7 @@ def start_server(cluster, name, master):
 
 
 def await_log(cluster, name, text):
-    log = cluster.directory / "log" / f"{name}.log"
-    require(wait_until(lambda: text in log.read_text(), 30), f"{name} does not say '{text}'")
+    require(wait_until(lambda: text in cluster.log(name), 30), f"{name} does not say '{text}'")
 
 
 def join(cluster, role, name):
@@ -123,7 +100,9 @@ def an_open_cluster_is_under_load(cluster):
     require(wait_until(lambda: len(cluster.json("status")["servers"]) == 3), "cs3 did not register")
     cluster.cairn("policy", "set", "/", "--replicas", "3", "--write-quorum", "3")
     world.sessions = sessions(cluster)
-    world.loads = [Load(world.near, world.far), Load(world.far, world.near)]
+    world.loads = [ThreadLoad(name, lambda turn: os.urandom(1 << turn % 20), files=5) for name in "ab"]
+    world.loads[0].start(world.near, world.far)
+    world.loads[1].start(world.far, world.near)
     load_goes_on()
 
 
@@ -138,7 +117,7 @@ def only_local_peers_move_to_tls_by_themselves(cluster):
 def running_peers_notice_their_join(cluster):
     join(cluster, "host", "laptop")
     join(cluster, "chunkserver", "shelf")
-    enforce = (cluster.binaries / "cairn", "--dir", cluster.directory, "security", "enforce")
+    enforce = cluster.command("security", "enforce")
     require(wait_until(lambda: attempt(*enforce).returncode == 0, 30), cluster.cairn("security", "status"))
     await_status(cluster, world.far, "identity laptop (role host), security enforced")
     load_goes_on()
@@ -150,9 +129,7 @@ def no_program_sees_an_error(cluster):
         await_status(cluster, world.far, f"security {mode}")
         load_goes_on()
     for load in world.loads:
-        load.stop = True
-        load.join()
-        require(not load.error, repr(load.error))
+        load.finish()
     require(len(world.sessions) == 2 and sessions(cluster) == world.sessions, "a session was replaced")
 
 

@@ -5,17 +5,13 @@ import json
 import multiprocessing
 import os
 import random
-import re
-import signal
 import subprocess
-import urllib.request
 from contextlib import contextmanager
 
-from data_wire import DataLink, capabilities, listed, numbers, read_request
-from secured import main, require, run, wait_until
-from wire import Session
+from harness import MIB, main, metric_values, require, run, wait_until
+from harness.data_wire import DataLink, capabilities, listed, numbers, read_request
+from harness.wire import Session
 
-MIB = 1 << 20
 BLOB = random.Random(1).randbytes(3 * MIB + 777)
 # Routed to this test's own loopback but not its address, so clients take the servers for remote and relay.
 HOST = "192.0.2.1"
@@ -32,10 +28,7 @@ def start_server(cluster, number):
 
 def metric(name):
     """Summed over the chunkservers."""
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    pages = (direct.open(f"http://127.0.0.1:{9600 + number}/metrics").read().decode() for number in servers)
-    return sum(float(re.search(rf"^cairn_chunkserver_{re.escape(name)} (\S+)", page, re.M)[1])
-               for page in pages)
+    return sum(metric_values(f"127.0.0.1:{9600 + number}")[f"cairn_chunkserver_{name}"] for number in servers)
 
 
 def wait_for_servers(cluster):
@@ -160,11 +153,11 @@ def rotation_costs_no_replica_even_of_a_suspended_mount(cluster):
             cluster.freeze(pid)
             cluster.cairn("security", "rotate-keys")
             expired = wait_until(lambda: use() == "capability_expired", 30)
-            os.kill(pid, signal.SIGCONT)
+            cluster.thaw(pid)
         require(expired, "the old key lives on")
         (mounts["writer"] / "resumed").write_bytes(BLOB)
     require_same("resumed", BLOB)
-    require("capability" not in mount_log(cluster), "the writer noticed a rotation")
+    require("access token" not in mount_log(cluster), "the writer noticed a rotation")
     require(metric('refused_requests_total{reason="denied"}') == 0, "a request was denied")
 
 

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from cluster import attempt, run, wait_until
+from harness import attempt, run, wait_until
 from three_hosts import Site
 
 
@@ -17,7 +17,7 @@ def test_certificates_are_named_before_they_expire(site):
     with site.writer_then_failover():
         site.issue("m2", days=20)
         site.wait_finding("on m2", "--etcd-cert", "expires in 19 days")
-        site.stop("etcd2")
+        site.kill("etcd2")
         site.issue("etcd2", days=10)
         site.start("etcd2")
         site.wait_finding("etcd member h2.test:2379", "expires in 9 days")
@@ -26,14 +26,14 @@ def test_certificates_are_named_before_they_expire(site):
 
 
 def test_a_member_with_a_hung_disk_is_named(site):
-    disk, image = site.folder / "disk", site.folder / "image"
+    disk, image = site.directory / "disk", site.directory / "image"
     disk.mkdir()
     run("mkfs.ext4", "-q", image, "400M")
     if attempt("mount", "-o", "loop", image, disk).returncode != 0:
         pytest.skip("this needs a loop device")
-    site.stop("etcd3")
-    run("mv", site.folder / "etcd3", disk)
-    (site.folder / "etcd3").symlink_to(disk / "etcd3")
+    site.kill("etcd3")
+    run("mv", site.directory / "etcd3", disk)
+    (site.directory / "etcd3").symlink_to(disk / "etcd3")
     site.wait_finding("etcd member h3.test:2379", "is down")
     try:
         with site.writer_then_failover():

@@ -12,7 +12,7 @@ import struct
 import subprocess
 
 import pytest
-from cluster import Cluster, attempt, run, wait_until
+from harness import Cluster, attempt, run, wait_until
 
 THEIRS = b"x" * 65536
 
@@ -151,7 +151,7 @@ def test_hidden_callers_are_reported(cluster, tmp_path, wrapper, cause):
     assert cause in cluster.cairn("mount", "status", path)
     assert cluster.json("mount", "status", path)[0]["callers_hidden"]
     assert not cluster.json("mount", "status", cluster.plain)[0]["callers_hidden"]
-    results = attempt(cluster.binaries / "cairn", "--dir", cluster.directory, "doctor", "--json").stdout
+    results = cluster.attempt("doctor", "--json").stdout
     assert [each["state"] for each in json.loads(results) if str(path) in each["text"]] == ["warning"]
     run("umount", path)
     process.wait()
@@ -183,7 +183,7 @@ def test_no_part_of_an_asynchronous_append_overwrites(cluster, mount):
 
 def test_no_producer_appends_behind_a_consumer_of_a_copied_queue(cluster):
     def append(name):
-        command = [cluster.binaries / "cairn", "--dir", cluster.directory, "record", "append", name]
+        command = cluster.command("record", "append", name)
         return subprocess.run(command, input="a record\n", text=True, capture_output=True)
 
     append("/queue")
@@ -214,7 +214,7 @@ def test_a_recursive_chown_changes_links_and_not_their_targets(cluster):
 
 
 def test_a_bad_flag_for_a_running_master_is_not_remembered(cluster):
-    up = (cluster.binaries / "cairn", "--dir", cluster.directory, "up")
+    up = cluster.command("up")
     assert "lease-budget" in attempt(*up, "--master-flag=--lease-budget=abc").stderr
     assert "=abc" not in (cluster.directory / "cluster.json").read_text()
     assert "next start" in attempt(*up, "--master-flag=--lease-budget=900000").stderr

@@ -13,14 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from cluster import Cluster, attempt, run
+from harness import MIB, ROOT, Cluster, attempt, memory_bytes, run
 
-MIB = 1 << 20
 PARTS = ("master", "cs1", "mount")
-
-
-def memory(pid, kind):
-    return int(re.search(rf"{kind}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) << 10
 
 
 @pytest.fixture(scope="module")
@@ -28,16 +23,16 @@ def started(namespaces, binaries, tmp_path_factory):
     made = Cluster(tmp_path_factory.mktemp("input"), binaries)
     made.cairn("up", "--open", "--metrics", "--mount", tmp_path_factory.mktemp("mount"))
     for pid in map(made.pid, PARTS):
-        resource.prlimit(pid, resource.RLIMIT_DATA, (memory(pid, "VmData") + 800 * MIB,) * 2)
+        resource.prlimit(pid, resource.RLIMIT_DATA, (memory_bytes(pid, "VmData") + 800 * MIB,) * 2)
     yield made
     made.cairn("down", "--purge", "--yes")
 
 
 @pytest.fixture
 def cluster(started):
-    before = {pid: memory(pid, "VmHWM") for pid in map(started.pid, PARTS)}
+    before = {pid: memory_bytes(pid, "VmHWM") for pid in map(started.pid, PARTS)}
     yield started
-    assert max(memory(pid, "VmHWM") - peak for pid, peak in before.items()) < 300 * MIB
+    assert max(memory_bytes(pid, "VmHWM") - peak for pid, peak in before.items()) < 300 * MIB
     started.wait_healthy()
 
 
@@ -152,7 +147,7 @@ def test_every_reader_refuses_a_wrong_file(cluster, tmp_path, monkeypatch, shape
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("CAIRN_MASTER", cluster.address("master"))
     monkeypatch.setenv("PATH", str(cluster.binaries), prepend=":")
-    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).resolve().parents[2] / "python"))
+    monkeypatch.setenv("PYTHONPATH", str(ROOT / "python"))
     monkeypatch.setenv("CAIRN_LIBRARY", str(cluster.binaries.parent / "lib/libcairn.so.0"))
     head, unit, end = SHAPES.get(shape, SHAPES["one word"])
     wrong = Path("wrong")

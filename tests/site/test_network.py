@@ -5,8 +5,8 @@ import signal
 import socket
 
 import pytest
-from cluster import wait_until
-from three_hosts import FAKETIME, Site
+from harness import fake_clock, wait_until
+from three_hosts import Site
 
 
 @pytest.fixture(scope="module")
@@ -59,13 +59,13 @@ def test_a_mount_that_cannot_reach_a_standby_is_named(site):
 def test_a_standby_with_a_wrong_clock_gets_a_handover_only_by_force(site):
     site.heal()
     standby = site.standby()
-    site.stop(standby, signal.SIGTERM)
-    site.start(standby, [*FAKETIME, "FAKETIME=+3m"])
+    site.stop(standby, timeout_s=40)
+    site.start(standby, [*fake_clock(), "FAKETIME=+3m"])
     site.wait_finding(standby, "clock differs")
     assert "clock differs" in site.cairn("master", "handover", standby).stderr and site.leader() != standby
     assert wait_until(lambda: site.cairn("master", "handover", "--force", standby).returncode == 0)
     assert site.leader() == standby
-    site.stop(standby, signal.SIGTERM)
+    site.stop(standby, timeout_s=40)
 
 
 def test_a_standby_that_has_just_frozen_gets_no_handover(site):
@@ -98,7 +98,7 @@ def test_every_address_of_a_name_is_tried(site):
         site.publish_names(first="127.0.0.9 h1.test h2.test h3.test\n")
         assert socket.getaddrinfo("h1.test", 1)[0][4][0] == "127.0.0.9"
         standby = site.standby()
-        site.stop(standby)
+        site.kill(standby)
         site.wait_finding(standby, "is down")
         site.start(standby)
         site.wait_ok()

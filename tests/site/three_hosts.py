@@ -5,40 +5,35 @@ A host is an address, a machine id and a group id, by which the firewall knows i
 
 import contextlib
 import fcntl
-import glob
 import json
 import os
 import shutil
-import signal
-import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import attempt, run, wait_until
+from harness import Daemons, attempt, etcd_command, fake_clock, new_certificate, run, wait_until
 
 HOSTS = (1, 2, 3)
 MASTERS = ",".join(f"h{n}.test:9400" for n in HOSTS)
-FAKETIME = ["env", "LD_PRELOAD=" + glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
-            "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0", "NO_FAKE_STAT=1"]
-NEW_CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split()
 
 
-class Site:
-    def __init__(self, folder, binaries, fake_clock=False):
-        self.folder, self.binaries, self.processes = folder, binaries, {}
+class Site(Daemons):
+    def __init__(self, folder, binaries, settable_clock=False):
+        super().__init__(folder)
+        self.binaries = binaries
         self.clock = []
         run("mount", "-t", "tmpfs", "-o", "size=8g", "tmpfs", folder)
-        if fake_clock:
+        if settable_clock:
             self.set_clock("+0d")
-            self.clock = [*FAKETIME, f"FAKETIME_TIMESTAMP_FILE={folder}/clock", "FAKETIME_CACHE_DURATION=1"]
+            self.clock = [*fake_clock(), f"FAKETIME_TIMESTAMP_FILE={folder}/clock",
+                          "FAKETIME_CACHE_DURATION=1"]
         os.environ["RESOLV_MULTI"] = "on"
         self.publish_names()
         (folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
         for name in ("hosts", "resolv.conf"):
             run("mount", "--bind", folder / name, f"/etc/{name}")
         run("nft", "add table inet site; add chain inet site out { type filter hook output priority 0; }")
-        run(*NEW_CERTIFICATE, "-days", "3650", "-subj", "/CN=ca", "-keyout", folder / "ca.key",
-            "-out", folder / "ca.pem")
+        new_certificate("ca", "-days", "3650", "-keyout", folder / "ca.key", "-out", folder / "ca.pem")
         for n in HOSTS:
             run("ip", "address", "replace", f"10.9.0.{n}/32", "dev", "lo")
             (folder / f"id{n}").write_text(f"{n:032}\n")
@@ -47,59 +42,52 @@ class Site:
 
     def publish_names(self, hosts=HOSTS, first=""):
         lines = "".join(f"10.9.0.{n} h{n}.test\n" for n in hosts)
-        with open(self.folder / "hosts", "r+" if (self.folder / "hosts").exists() else "w") as file:
+        with open(self.directory / "hosts", "r+" if (self.directory / "hosts").exists() else "w") as file:
             file.write(("127.0.0.1 localhost\n" + first + lines).ljust(1000))
 
     def set_clock(self, offset):
-        (self.folder / "next").write_text(offset)
-        (self.folder / "next").rename(self.folder / "clock")
+        (self.directory / "next").write_text(offset)
+        (self.directory / "next").rename(self.directory / "clock")
 
     def issue(self, name, days=3650):
         names = ",".join(f"DNS:h{n}.test,IP:10.9.0.{n}" for n in HOSTS)
-        run(*NEW_CERTIFICATE, "-days", str(days), "-subj", "/CN=cairn", "-CA", self.folder / "ca.pem",
-            "-CAkey", self.folder / "ca.key", "-keyout", self.folder / f"{name}.key",
-            "-out", self.folder / f"{name}.pem", "-addext", "basicConstraints=CA:FALSE",
-            "-addext", f"subjectAltName={names}")
+        new_certificate("cairn", "-days", str(days), "-CA", self.directory / "ca.pem", "-CAkey",
+                        self.directory / "ca.key", "-keyout", self.directory / f"{name}.key", "-out",
+                        self.directory / f"{name}.pem", "-addext", "basicConstraints=CA:FALSE", "-addext",
+                        f"subjectAltName={names}")
 
-    def spawn(self, name, host, *command):
+    def spawn_on(self, name, host, *command):
         script = '[ ! -e /etc/machine-id ] || mount --bind "$0" /etc/machine-id; exec "$@"'
         named = f"echo h{host} > /proc/sys/kernel/hostname; {script}"
-        with open(self.folder / f"{name}.log", "a") as log:
-            self.processes[name] = subprocess.Popen(
-                ["unshare", "--mount", "--uts", "sh", "-c", named, self.folder / f"id{host}", *command],
-                stdout=log, stderr=log, group=100 + host)
+        self.spawn(name, "unshare", "--mount", "--uts", "sh", "-c", named, self.directory / f"id{host}",
+                   *command, group=100 + host)
 
     def start(self, name, wrapper=()):
-        n, own = int(name[-1]), self.folder / name
-        at, ca = f"10.9.0.{n}", self.folder / "ca.pem"
+        n, own = int(name[-1]), self.directory / name
+        at, ca = f"10.9.0.{n}", self.directory / "ca.pem"
         if name.startswith("etcd"):
-            peers = ",".join(f"etcd{i}=http://10.9.0.{i}:2380" for i in HOSTS)
-            self.spawn(name, n, "etcd", f"--name={name}", f"--data-dir={own}/data",
-                       f"--initial-cluster={peers}", f"--listen-client-urls=https://{at}:2379",
-                       f"--advertise-client-urls=https://{at}:2379", f"--listen-peer-urls=http://{at}:2380",
-                       f"--initial-advertise-peer-urls=http://{at}:2380", "--client-cert-auth",
-                       f"--trusted-ca-file={ca}", f"--cert-file={own}.pem", f"--key-file={own}.key")
+            peers = {f"etcd{i}": f"http://10.9.0.{i}:2380" for i in HOSTS}
+            self.spawn_on(name, n, *etcd_command(name, own / "data", f"https://{at}:2379", peers),
+                          "--client-cert-auth", f"--trusted-ca-file={ca}", f"--cert-file={own}.pem",
+                          f"--key-file={own}.key")
         elif name.startswith("m"):
-            self.spawn(name, n, *wrapper, *self.clock, self.binaries / "cairn-master", "--secure",
-                       f"--name={name}", f"--data={own}", f"--listen={at}:9400",
-                       f"--advertise=h{n}.test:9400", f"--cluster-key-file={self.folder}/cluster-key",
-                       "--etcd=" + MASTERS.replace("9400", "2379"), f"--etcd-cacert={ca}",
-                       f"--etcd-cert={own}.pem", f"--etcd-key={own}.key", f"--backup-dir={own}-share/backups")
+            self.spawn_on(name, n, *wrapper, *self.clock, self.binaries / "cairn-master", "--secure",
+                          f"--name={name}", f"--data={own}", f"--listen={at}:9400",
+                          f"--advertise=h{n}.test:9400", f"--cluster-key-file={self.directory}/cluster-key",
+                          "--etcd=" + MASTERS.replace("9400", "2379"), f"--etcd-cacert={ca}",
+                          f"--etcd-cert={own}.pem", f"--etcd-key={own}.key",
+                          f"--backup-dir={own}-share/backups")
         else:
             port = 9410 if name.startswith("cs") else 9411
-            self.spawn(name, n, *wrapper, *self.clock, self.binaries / "cairn-chunkserver",
-                       f"--master={MASTERS}", f"--data={own}", f"--listen={at}:{port}",
-                       f"--advertise=h{n}.test:{port}", f"--identity={self.folder}/identity-cs{n}")
-
-    def stop(self, name, number=signal.SIGKILL):
-        self.processes[name].send_signal(number)
-        return self.processes.pop(name).wait(40)
+            self.spawn_on(name, n, *wrapper, *self.clock, self.binaries / "cairn-chunkserver",
+                          f"--master={MASTERS}", f"--data={own}", f"--listen={at}:{port}",
+                          f"--advertise=h{n}.test:{port}", f"--identity={self.directory}/identity-cs{n}")
 
     def join(self, name, role):
         command = [self.binaries / "cairn", "--master", "10.9.0.1:9400", "token", "create", "--role", role]
         assert wait_until(lambda: attempt(*command).returncode == 0)
         run(self.binaries / "cairn", "join", run(*command).split()[0], "--master", "10.9.0.1:9400",
-            "--identity", self.folder / f"identity-{name}")
+            "--identity", self.directory / f"identity-{name}")
 
     def __enter__(self):
         for name in ("etcd1", "etcd2", "etcd3", "m1"):
@@ -117,29 +105,26 @@ class Site:
         return self
 
     def __exit__(self, *_):
-        for name in list(self.processes):
-            self.stop(name)
-        print(attempt("tail", "-n", "20", *sorted(self.folder.glob("[!e]*.log"))).stdout)
-        run("umount", "--lazy", self.folder, "/etc/hosts", "/etc/resolv.conf")
+        self.close()
+        print(self.log_tails())
+        run("umount", "--lazy", self.directory, "/etc/hosts", "/etc/resolv.conf")
 
     def mount(self, name):
-        point = self.folder / name
+        point = self.directory / name
         point.mkdir()
-        with open(self.folder / f"{name}.log", "a") as log:
-            self.processes[name] = subprocess.Popen(
-                [*self.clock, self.binaries / "cairn-mount", "--foreground", MASTERS, point, "-o", "hard",
-                 "--identity", self.folder / "identity-host"], stdout=log, stderr=log)
+        self.spawn(name, *self.clock, self.binaries / "cairn-mount", "--foreground", MASTERS, point, "-o",
+                   "hard", "--identity", self.directory / "identity-host")
         assert wait_until(point.is_mount)
         return point
 
     def cairn(self, *arguments):
         masters = ",".join(f"10.9.0.{n}:9400" for n in HOSTS)
-        return attempt(*self.clock, self.binaries / "cairn", "--master", masters,
-                       "--identity", self.folder / "identity-admin", *arguments)
+        return attempt(*self.clock, self.binaries / "cairn", "--master", masters, "--identity",
+                       self.directory / "identity-admin", *arguments)
 
     def etcdctl(self, *arguments):
-        return run("etcdctl", "--endpoints=https://10.9.0.1:2379", f"--cacert={self.folder}/ca.pem",
-                   f"--cert={self.folder}/etcd1.pem", f"--key={self.folder}/etcd1.key", *arguments)
+        return run("etcdctl", "--endpoints=https://10.9.0.1:2379", f"--cacert={self.directory}/ca.pem",
+                   f"--cert={self.directory}/etcd1.pem", f"--key={self.directory}/etcd1.key", *arguments)
 
     def status(self):
         return json.loads(self.cairn("status", "--json").stdout or "{}")
@@ -173,8 +158,8 @@ class Site:
         return min({"m1", "m2", "m3"} - {self.leader()})
 
     def copy_disks(self, server, to):
-        self.stop(server, signal.SIGTERM)
-        shutil.copytree(self.folder / server, self.folder / to)
+        self.stop(server, timeout_s=40)
+        shutil.copytree(self.directory / server, self.directory / to)
         self.start(server)
         self.wait_ok()
 
@@ -216,7 +201,7 @@ class Site:
             advance()
             yield
             advance()
-            self.stop(self.leader())
+            self.kill(self.leader())
             advance()
         finally:
             done.set()

@@ -2,7 +2,6 @@
 """The measurement behind bench/snapshots. Usage: costs.py FOLDER-OF-PROGRAMS [FILES]"""
 
 import os
-import re
 import shutil
 import statistics
 import sys
@@ -12,11 +11,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-sys.path.append(str(Path(__file__).resolve().parents[2] / "bench/peers"))
-from secured import main, require, run  # noqa: E402
-from systems import MooseFs, set_up_network  # noqa: E402
+from harness import MIB, Cluster, main, memory_bytes, require, run
+from harness.files import make_empty_files
+from systems import MooseFs, set_up_network
 
 PER_DIRECTORY = 1000
 SIZES = (PER_DIRECTORY, int(sys.argv[2]) if len(sys.argv) > 2 else 1_000_000)
@@ -38,12 +35,6 @@ def in_turns(label, work):
     show(label, *map(statistics.median, zip(*runs)))
 
 
-def populate(directory):
-    directory.mkdir(parents=True)
-    for number in range(PER_DIRECTORY):
-        os.mknod(directory / str(number))
-
-
 def make_trees(cluster):
     require(SIZES[1] > PER_DIRECTORY and SIZES[1] % PER_DIRECTORY == 0, "FILES must be 2000, 3000, ...")
     cluster.cairn("up", "--no-mount")
@@ -51,7 +42,8 @@ def make_trees(cluster):
     for files in SIZES:
         cluster.cairn("volume", "create", f"v{files}")
         with ThreadPoolExecutor(4) as pool:
-            list(pool.map(populate, [cluster.top / f"v{files}/{n}" for n in range(files // PER_DIRECTORY)]))
+            list(pool.map(make_empty_files,
+                          [cluster.top / f"v{files}/{n}" for n in range(files // PER_DIRECTORY)]))
 
 
 def longest_write(cluster, files):
@@ -76,8 +68,7 @@ def longest_write(cluster, files):
 
 
 def master_mib(cluster):
-    status = Path(f"/proc/{cluster.pid('master')}/status").read_text()
-    return int(re.search(r"VmRSS:\s*(\d+)", status)[1]) / 1024
+    return memory_bytes(cluster.pid("master"), "VmRSS") / MIB
 
 
 def send(cluster, volume, *arguments):
@@ -132,7 +123,7 @@ def beside_moosefs(cluster):
     moosefs = MooseFs(cluster.directory)
     moosefs.start()
     top, times = moosefs.mount_point, []
-    populate(top / "first")
+    make_empty_files(top / "first")
     for files in SIZES:
         (top / f"v{files}").mkdir()
         for number in range(files // PER_DIRECTORY):
@@ -143,9 +134,10 @@ def beside_moosefs(cluster):
     moosefs.unmount()
 
 
-def on_a_disk(cluster):
+def on_a_disk(given):
     """Syncs are much of the cost, and the usual directory of tests is in memory."""
-    cluster.directory = Path(tempfile.mkdtemp(prefix="cairn-snapshots-", dir="/var/tmp")) / "cluster"
+    cluster = Cluster(Path(tempfile.mkdtemp(prefix="cairn-snapshots-", dir="/var/tmp")) / "cluster",
+                      given.binaries)
     try:
         for step in (make_trees, by_the_size_of_the_tree, by_the_size_of_the_data, beside_moosefs):
             step(cluster)

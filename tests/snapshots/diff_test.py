@@ -3,12 +3,8 @@
 
 import base64
 import os
-import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require  # noqa: E402
+from harness import main, require
 
 
 def require_diff(cluster, snapshots, *expected):

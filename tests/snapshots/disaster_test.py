@@ -1,18 +1,13 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/operations/mirrors.md on two sites. Usage: disaster_test.py FOLDER-OF-PROGRAMS"""
+"""Runs the commands of docs/operations/snapshots.md on two sites. Usage: disaster_test.py BIN_DIR"""
 
 import os
 import re
 import shlex
 import shutil
-import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/security"))
-from model_test import require_equal  # noqa: E402
-from secured import Secured, attempt, main, require, run  # noqa: E402
+from harness import ROOT, Cluster, attempt, main, require, run
+from model_test import require_equal
 
 
 class Sites:
@@ -22,12 +17,12 @@ class Sites:
         self.tree = self.scratch / "tree"
 
     def build(self, site, name):
-        cluster = self.clusters[site] = Secured(self.scratch / name, self.binaries)
+        cluster = self.clusters[site] = Cluster(self.scratch / name, self.binaries)
         cluster.cairn("up", "--no-mount")
         self.tops[site] = cluster.mount("mnt") / "projects"
 
     def follow(self, heading):
-        section = (ROOT / "docs/operations/mirrors.md").read_text().split(f"## {heading}\n")[1]
+        section = (ROOT / "docs/operations/snapshots.md").read_text().split(f"## {heading}\n")[1]
         blocks = re.findall(r"```sh\n# At site (.)\n(.*?)```", section.split("\n## ")[0], re.DOTALL)
         require(blocks, f"'{heading}' has no commands")
         for site, commands in blocks:
@@ -59,13 +54,13 @@ class Sites:
 def the_mirror_is_set_up(cluster):
     sites = cluster.sites = Sites(cluster)
     shutil.copytree(ROOT / "docs", sites.tree)
-    os.link(sites.tree / "operations/mirrors.md", sites.tree / "linked")
+    os.link(sites.tree / "operations/snapshots.md", sites.tree / "linked")
     os.symlink("operations", sites.tree / "symlink")
     sites.build("A", "first")
     sites.build("B", "cluster")
     sites.clusters["A"].cairn("volume", "create", "projects")
     run("cp", "-aT", sites.tree, sites.tops["A"])
-    sites.follow("Set up")
+    sites.follow("Mirror a volume")
     sites.require_primary("A")
 
 

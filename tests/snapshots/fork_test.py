@@ -4,20 +4,16 @@
 With old programs, their mount does the writing. CAIRN_LONG_TESTS=1 adds a fork on slow disks.
 """
 
-import contextlib
 import errno
 import itertools
 import os
 import random
-import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import Secured, main, require, run, wait_until  # noqa: E402
+from harness import Cluster, main, require, run, wait_until
 
 CHUNK = 1 << 20
 OLD = Path(sys.argv[2]) if len(sys.argv) > 2 else None
@@ -27,7 +23,7 @@ NUMBERS = itertools.count()
 
 def start(cluster):
     cluster.cairn("up", "--no-mount", f"--policy=chunk_bytes={CHUNK}", *(["--open"] if OLD else []))
-    cluster.top = Secured(cluster.directory, OLD or cluster.binaries).mount("writer")
+    cluster.top = Cluster(cluster.directory, OLD or cluster.binaries).mount("writer")
     cluster.other = cluster.mount("reader")
 
 
@@ -122,8 +118,7 @@ def a_shared_bad_block_is_repaired(cluster):
     file.check(0)
 
     def intact(path):
-        result = subprocess.run([cluster.binaries / "cairn", "--dir", cluster.directory, "cat",
-                                 "--quorum=all", path], capture_output=True)
+        result = subprocess.run(cluster.command("cat", "--quorum=all", path), capture_output=True)
         return result.returncode == 0 and not result.stderr
 
     require(wait_until(lambda: intact(f"/{file.name}") and intact(f"/.snapshots/{file.name}/{file.name}")),
@@ -131,21 +126,10 @@ def a_shared_bad_block_is_repaired(cluster):
     require(bool(damaged()), "cs1 did not store the block again")
 
 
-@contextlib.contextmanager
-def stopped(cluster, *parts):
-    for part in parts:
-        cluster.freeze(part)
-    try:
-        yield
-    finally:
-        for part in parts:
-            os.kill(cluster.pid(part), signal.SIGCONT)
-
-
 def a_quorum_is_enough(cluster):
     file = Frozen(cluster)
     cluster.wait_healthy()
-    with stopped(cluster, "cs3"):
+    with cluster.paused("cs3"):
         file.change(lambda path: write(path, 0))
     file.check(0)
 
@@ -167,7 +151,7 @@ def a_fork_starts_over_at_a_new_master(cluster):
     file = Frozen(cluster)
     cluster.wait_healthy()
     with ThreadPoolExecutor(1) as pool:
-        with stopped(cluster, "cs2", "cs3"):
+        with cluster.paused("cs2", "cs3"):
             # In another process: children of this one would block in closing its descriptor.
             writer = pool.submit(file.change, lambda path: run(
                 "dd", "if=/dev/zero", f"of={path}", "count=1", "conv=notrunc,fsync"))
@@ -208,7 +192,7 @@ def a_slow_fork_outlasts_the_write_timeout(cluster):
 def interrupt_a_truncation(cluster, path):
     """Kills it during its fork, and returns the size that its mount then shows."""
     require(wait_until(lambda: int(cluster.json("status")["chunks_deleting"]) == 0), "a copy stays")
-    with stopped(cluster, "cs2", "cs3"):
+    with cluster.paused("cs2", "cs3"):
         script = f"import os; os.truncate('{path}', {CHUNK + 9})"
         with subprocess.Popen([sys.executable, "-c", script]) as cut:
             require(wait_until(lambda: int(cluster.json("status")["chunks_deleting"]) > 0), "no fork began")

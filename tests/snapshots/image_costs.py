@@ -4,17 +4,11 @@
 import os
 import random
 import re
-import shutil
 import statistics
-import sys
-import tempfile
 import time
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run  # noqa: E402  # isort: skip
-from history import MIB, History  # noqa: E402
+from harness import MIB, VolumeCluster, main, require, run, scratch_directory
 
 CHUNK, CHUNKS, SNAPSHOTS = 64 * MIB, 16, 24
 RNG = random.Random(1)
@@ -42,7 +36,7 @@ def scatter(cluster):
 
 def gib_per_replica(cluster, servers):
     time.sleep(45)  # for the erasures, and the space that they give back
-    return int(run("du", "-smc", *map(cluster.disk, servers)).split()[-2]) / 3 / 1024
+    return int(run("du", "-smc", *map(cluster.data, servers)).split()[-2]) / 3 / 1024
 
 
 def written(cluster, server):
@@ -60,7 +54,7 @@ def space(cluster):
         times += scatter(cluster)
     show("first and second write with fsync, ms", *map(statistics.median, zip(*times)))
     show("GiB per replica", gib_per_replica(cluster, first) - 1.5)
-    oldest = sorted((cluster.disk("cs1") / "segments").iterdir())[:9]
+    oldest = sorted((cluster.data("cs1") / "segments").iterdir())[:9]
     (cluster.top / "../filler").unlink()
     while any(segment.exists() for segment in oldest):
         time.sleep(1)
@@ -101,17 +95,12 @@ def listing(cluster):
 
 
 def on_a_disk(given):
-    folder = Path(tempfile.mkdtemp(prefix="cairn-image-", dir="/var/tmp"))
-    cluster = History(folder / "cluster", given.binaries)
-    cluster.top = folder / "mount/v"
-    try:
-        cluster.cairn("up", "--mount", cluster.top.parent)
-        cluster.cairn("volume", "create", "v")
-        for step in (space, mirror, listing):
-            step(cluster)
-    finally:
-        cluster.cairn("down", "--force")
-        shutil.rmtree(folder, ignore_errors=True)
+    with scratch_directory("/var/tmp") as folder:
+        cluster = VolumeCluster(folder / "cluster", given.binaries)
+        with cluster.running("--mount", cluster.top.parent, force=True):
+            cluster.cairn("volume", "create", "v")
+            for step in (space, mirror, listing):
+                step(cluster)
 
 
 if __name__ == "__main__":

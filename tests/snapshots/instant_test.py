@@ -8,15 +8,12 @@ import itertools
 import os
 import shutil
 import subprocess
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run, wait_until  # noqa: E402
+from harness import as_uid, main, require, run, wait_until
 
 DATABASE_SNAPSHOTS = 20 if os.environ.get("CAIRN_LONG_TESTS") else 2
 BALANCES = """select
@@ -73,8 +70,8 @@ class Postgres:
         shutil.chown(self.sockets, "postgres")
 
     def command(self, program, *arguments):
-        return ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "env", "-i", "-C", "/",
-                f"PGHOST={self.sockets}", self.programs / program, *arguments]
+        return [*as_uid("postgres"), "env", "-i", "-C", "/", f"PGHOST={self.sockets}",
+                self.programs / program, *arguments]
 
     def run(self, *command):
         return run(*self.command(*command))

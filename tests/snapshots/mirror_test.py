@@ -4,17 +4,10 @@
 import json
 import os
 import subprocess
-import sys
-import urllib.request
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from model_test import require_equal  # noqa: E402
-from secured import Secured, attempt, main, require, run, wait_until  # noqa: E402
-from stream_builder import DIRECTORY, REGULAR, SYMLINK, data, header, inode, stream  # noqa: E402
-
-MIB = 1 << 20
+from harness import MIB, Cluster, main, require, run, wait_until
+from model_test import require_equal
+from stream_builder import DIRECTORY, REGULAR, SYMLINK, data, header, inode, stream
 
 
 def between(cluster, source, target, verb="run"):
@@ -28,8 +21,8 @@ def update(cluster, source, target, *flags):
 
 
 def spawn(cluster, *arguments):
-    return subprocess.Popen([cluster.binaries / "cairn", "--dir", cluster.directory, *arguments, "--quiet"],
-                            stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    return subprocess.Popen(cluster.command(*arguments, "--quiet"), stdin=subprocess.DEVNULL,
+                            stderr=subprocess.PIPE, text=True)
 
 
 def mirrors(cluster, volume):
@@ -38,14 +31,6 @@ def mirrors(cluster, volume):
 
 def snapshots(cluster, volume):
     return [one["name"] for one in cluster.json("snapshot", "list", f"/{volume}")["snapshots"]]
-
-
-def metrics(cluster):
-    parts = json.loads((cluster.directory / "cluster.json").read_text())["parts"]
-    address = next(part["metrics"] for part in parts if part["name"] == "master")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{address}/metrics", timeout=60) as reply:
-        return reply.read().decode()
 
 
 def start_slow_transfer(cluster, name, *flags):
@@ -133,8 +118,8 @@ def promotion_shuts_the_source_out(cluster):
     cluster.require_refusal("promoted", *between(cluster, "a", "b"), "--force")
     require(not (cluster.top / "b/unsent").exists(), "half a snapshot shows")
     require(any("promoted" in text for text in cluster.json("status")["warnings"]), "no warning")
-    require(wait_until(lambda: "\ncairn_master_mirrors_behind 1" in metrics(cluster)), "no metric")
-    require('cairn_master_mirror_lag_seconds{end="source"' in metrics(cluster), "no lag")
+    require(wait_until(lambda: "\ncairn_master_mirrors_behind 1" in cluster.metrics()), "no metric")
+    require('cairn_master_mirror_lag_seconds{end="source"' in cluster.metrics(), "no lag")
 
 
 def failback_sends_only_changes_and_loses_no_write(cluster):
@@ -220,8 +205,7 @@ def verify_finds_differences(cluster):
             inode(5, REGULAR, (0, b"size"), size=name[0]), inode(6, REGULAR, (0, b"equal"), size=9)))
         cluster.cairn("snapshot", "receive", "/" + name.decode(), path)
     (cluster.top / "y/new").touch()
-    result = attempt(cluster.binaries / "cairn", "--dir", cluster.directory,
-                     *between(cluster, "x", "y", "verify"), "--json")
+    result = cluster.attempt(*between(cluster, "x", "y", "verify"), "--json")
     require(result.returncode == 6, f"{result}")
     found = {one["path"]: one["difference"] for one in json.loads(result.stdout)["differences"]}
     require("has changed" in found.pop(".") and found == {
@@ -230,7 +214,7 @@ def verify_finds_differences(cluster):
 
 
 def an_open_target_needs_a_flag(cluster):
-    far = Secured(cluster.scratch / "far", cluster.binaries)
+    far = Cluster(cluster.scratch / "far", cluster.binaries)
     far.cairn("up", "--no-mount", "--open")
     far.cairn("volume", "create", "a")
     command = "mirror", "run", "/a", "--to", far.masters(), "--once"

@@ -2,19 +2,10 @@
 """An operator's slips, and a restore of older metadata. Usage: mishaps_test.py FOLDER-OF-PROGRAMS"""
 
 import os
-import sys
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from mirror_test import between, snapshots, update  # noqa: E402
-from secured import Secured, attempt, main, require, wait_until  # noqa: E402
-
-
-def overwrite(path, text):
-    with open(path, "r+b", buffering=0) as file:
-        file.write(text.encode())
-        os.fsync(file.fileno())
+from harness import Cluster, main, require, wait_until, write_at
+from mirror_test import between, snapshots, update
 
 
 def volumes(cluster, *names):
@@ -33,7 +24,7 @@ def start(cluster):
 
 
 def a_mount_does_not_override_the_chosen_cluster(cluster):
-    far = Secured(cluster.scratch / "far", cluster.binaries)
+    far = Cluster(cluster.scratch / "far", cluster.binaries)
     far.cairn("up", "--no-mount", "--chunkservers", "1")
     path = str(cluster.top / "v")
     far.require_refusal("another cluster", "snapshot", "create", path, "wrong")
@@ -43,7 +34,7 @@ def a_mount_does_not_override_the_chosen_cluster(cluster):
 
 
 def a_snapshot_of_the_root_says_what_it_lacks(cluster):
-    result = attempt(cluster.binaries / "cairn", "--dir", cluster.directory, "snapshot", "create", "/", "s")
+    result = cluster.attempt("snapshot", "create", "/", "s")
     require(result.returncode == 0 and "such as /v" in result.stderr, f"{result}")
 
 
@@ -57,8 +48,7 @@ def a_clone_keeps_the_attributes_of_a_symlink(cluster):
 def parting_the_servers_of_clones_warns(cluster):
     volumes(cluster, "left", "right")
     cluster.cairn("clone", "/left/f", "/right/f")
-    result = attempt(cluster.binaries / "cairn", "--dir", cluster.directory,
-                     "volume", "set", "right", "--servers", "cs1,cs2,cs3")
+    result = cluster.attempt("volume", "set", "right", "--servers", "cs1,cs2,cs3")
     require(result.returncode == 0 and "cloned files" in result.stderr, f"{result}")
 
 
@@ -121,10 +111,10 @@ def restore_older_metadata(cluster):
     cluster.cairn("master", "backup", cluster.scratch / "backup")
     os.truncate(cluster.top / "theirs/f", 0)
     os.truncate(cluster.top / "twins/clone", 0)
-    overwrite(cluster.top / "twins/f", "private")
+    write_at(cluster.top / "twins/f", 0, b"private")
     cluster.cairn("snapshot", "remove", "/v", "s")
     for name in ("forked", "v", "mine"):
-        overwrite(cluster.top / name / "f", "new")
+        write_at(cluster.top / name / "f", 0, b"new")
     cluster.cairn("umount", cluster.top)
     cluster.cairn("down")
     cluster.cairn("master", "restore", cluster.scratch / "backup")
@@ -147,7 +137,7 @@ def an_altered_snapshot_is_listed_and_not_restored(cluster):
 
 def later_writes_wait_for_a_decision(cluster):
     def ask(*words):
-        return attempt(cluster.binaries / "cairn", "--dir", cluster.directory, *words).stdout
+        return cluster.attempt(*words).stdout
 
     for path in ("/v/.snapshots/s/f", "/twins/clone"):
         cluster.require_refusal("overwritten after", "cat", path)

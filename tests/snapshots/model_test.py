@@ -9,14 +9,11 @@ import os
 import random
 import shutil
 import stat
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import Secured, main, require, run, wait_until  # noqa: E402
+from harness import Cluster, error_of, main, require, run, wait_until
 
 SEED = int(os.environ.get("CAIRN_MODEL_SEED", "1"))
 ROUNDS = int(os.environ.get("CAIRN_MODEL_RUNS", "8"))
@@ -69,14 +66,6 @@ def invert(top, inner):
         (top / "spare").rename(top / inner.parent)
 
 
-def errno_of(change, top):
-    try:
-        change(top)
-    except OSError as error:
-        return error.errno
-    return 0
-
-
 class Model:
     def __init__(self, cluster):
         self.cluster, self.rng = cluster, random.Random(SEED)
@@ -122,7 +111,7 @@ class Model:
             lambda top: os.setxattr(top / file, f"trusted.{offset % 3}", data[:20]),
         ]
         change = rng.choice(changes)
-        wanted, found = errno_of(change, self.live), errno_of(change, rng.choice(self.tops))
+        wanted, found = error_of(change, self.live), error_of(change, rng.choice(self.tops))
         require(wanted == found, f"seed {SEED}: line {change.__code__.co_firstlineno}: {found}, not {wanted}")
 
     def clone(self, name):
@@ -158,7 +147,7 @@ class Model:
 
 def crash(cluster, part, delay_s):
     if part == "leader":
-        part = next(m["name"] for m in cluster.json("master", "list")["masters"] if m["role"] == "leader")
+        part = cluster.leader()
     time.sleep(delay_s)
     cluster.kill(part)
     cluster.cairn("up", "--only", part)
@@ -168,7 +157,7 @@ def start(cluster):
     cluster.cairn("up", "--no-mount", "--masters", "3", "--policy", f"chunk_bytes={CHUNK}")
     cluster.cairn("volume", "create", "v")
     cluster.model = Model(cluster)
-    cluster.far = far = Secured(cluster.scratch / "far", cluster.binaries)
+    cluster.far = far = Cluster(cluster.scratch / "far", cluster.binaries)
     far.cairn("up", "--no-mount", "--policy", f"chunk_bytes={2 * CHUNK}")
     far.cairn("volume", "create", "v")
     far.identity = far.join("feed", "host", "--volume", "v")

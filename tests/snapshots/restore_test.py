@@ -5,14 +5,10 @@ import os
 import random
 import shutil
 import subprocess
-import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run, wait_until  # noqa: E402
-from stream_builder import DIRECTORY, REGULAR, data, header, inode, removal, stream  # noqa: E402
-from stream_test import describe, nothing_stays, require_tree, stored, totals, write  # noqa: E402
+from harness import main, require, run, wait_until
+from stream_builder import DIRECTORY, REGULAR, data, header, inode, removal, stream
+from stream_test import describe, nothing_stays, require_tree, stored, totals, write
 
 CHUNK = 64 << 10
 MANY = 1000
@@ -33,7 +29,7 @@ def start(cluster):
     cluster.cairn("up", "--no-mount", "--policy", f"chunk_bytes={CHUNK}",
                   "--master-flag=--session-lease-ms=4000")
     cluster.top = cluster.mount("mnt")
-    cluster.line = [cluster.binaries / "cairn", "--dir", cluster.directory, "snapshot"]
+    cluster.line = cluster.command("snapshot")
     cluster.cairn("volume", "create", "a")
 
 

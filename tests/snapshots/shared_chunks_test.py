@@ -8,11 +8,8 @@ Usage: shared_chunks_test.py FOLDER-OF-PROGRAMS [--slow]
 import os
 import shutil
 import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import attempt, main, require, wait_until  # noqa: E402
+from harness import main, require, wait_until
 
 CHUNK = 64 << 10
 BLOCK = 4096
@@ -46,7 +43,7 @@ def counts(cluster):
 
 
 def findings(cluster, *command):
-    result = attempt(cluster.binaries / "cairn", "--dir", cluster.directory, *command)
+    result = cluster.attempt(*command)
     return result.stdout + result.stderr
 
 

@@ -3,16 +3,9 @@
 import hashlib
 import struct
 
+from harness import crc32c
+
 REGULAR, DIRECTORY, SYMLINK = 1, 2, 3
-
-
-def crc32c(content):
-    crc = 0xFFFFFFFF
-    for byte in content:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF
 
 
 def varint(value):

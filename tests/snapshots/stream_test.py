@@ -9,16 +9,13 @@ import re
 import signal
 import stat
 import subprocess
-import sys
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "security"))
-from secured import attempt, main, require, run, wait_until  # noqa: E402
-from stream_builder import DIRECTORY, REGULAR, SYMLINK, data, header, inode, removal, stream  # noqa: E402
+from harness import MIB, ROOT, attempt, main, require, run, wait_until
+from stream_builder import DIRECTORY, REGULAR, SYMLINK, data, header, inode, removal, stream
 
-MIB = 1 << 20
+HERE = Path(__file__).resolve().parent
+
 FAR = 1 << 50
 RANDOM = random.Random(1)
 
@@ -83,7 +80,7 @@ def start(cluster):
     os.chdir(cluster.scratch)
     cluster.cairn("up", "--no-mount", "--policy", f"chunk_bytes={4 * MIB}")
     cluster.top = cluster.mount("mnt")
-    cluster.line = [cluster.binaries / "cairn", "--dir", cluster.directory, "snapshot"]
+    cluster.line = cluster.command("snapshot")
     cluster.cairn("volume", "create", "a")
     top = cluster.top / "a"
     (top / "tree/many").mkdir(parents=True)
@@ -233,9 +230,9 @@ def streams_of_version_1_stay_readable(cluster):
 def the_commands_of_the_manual_work(cluster):
     cluster.cairn("volume", "create", "projects")
     (cluster.top / "projects/plan").write_text("plan")
-    page = (HERE.parents[1] / "docs/operations/backup-streams.md").read_text()
-    run("env", f"PATH={cluster.binaries}:{os.environ['PATH']}", f"CAIRN_MASTER={cluster.masters()}",
-        "bash", "-ec", "".join(re.findall(r"(?s)```sh\n(.*?)```", page)))
+    page = (ROOT / "docs/operations/snapshots.md").read_text().split("## Backup streams\n")[1]
+    run("env", f"PATH={cluster.binaries}:{os.environ['PATH']}", f"CAIRN_MASTER={cluster.masters()}", "bash",
+        "-ec", "".join(re.findall(r"(?s)```sh\n(.*?)```", page.split("\n## ")[0])))
     require_tree(describe(cluster.top / "projects"), cluster.top / "restored/.snapshots/tuesday")
 
 

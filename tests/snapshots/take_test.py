@@ -4,14 +4,10 @@
 import contextlib
 import os
 import re
-import signal
 import subprocess
 import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run, wait_until  # noqa: E402
+from harness import main, require, run, wait_until
 
 DATA = os.urandom(1 << 18)
 
@@ -21,8 +17,8 @@ def listed(cluster, *volume):
 
 
 def begin_create(cluster, volume, name):
-    return subprocess.Popen([cluster.binaries / "cairn", "--dir", cluster.directory, "snapshot", "create",
-                             volume, name], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return subprocess.Popen(cluster.command("snapshot", "create", volume, name), stdout=subprocess.PIPE,
+                            stderr=subprocess.STDOUT, text=True)
 
 
 @contextlib.contextmanager
@@ -37,8 +33,7 @@ def writing(path, text):
 
 
 def await_log(cluster, pattern):
-    log = cluster.directory / "log/master.log"
-    require(wait_until(lambda: re.search(pattern, log.read_text()), 20), f"never logged: {pattern}")
+    require(wait_until(lambda: re.search(pattern, cluster.log("master")), 20), f"never logged: {pattern}")
 
 
 def up(cluster):
@@ -113,12 +108,12 @@ def a_stopped_writer_is_named_and_holds_up_nobody_else(cluster):
         # This lease comes after the first recalls, so it is still out when writers are barred.
         with writing(cluster.two / "v/slow", "slow"):
             cluster.freeze(two)
-            os.kill(one, signal.SIGCONT)
+            cluster.thaw(one)
             try:
                 await_log(cluster, "patient of /v starts over: .*session .*/v/slow")
                 (cluster.one / "v/open").write_text("meanwhile")
             finally:
-                os.kill(two, signal.SIGCONT)
+                cluster.thaw(two)
     require(command.wait() == 0, command.stdout.read())
     kept = cluster.cairn("cat", "/v/.snapshots/patient/slow", "/v/.snapshots/patient/open")
     require(kept == "slowmeanwhile", "the write waited for the snapshot")

@@ -3,13 +3,10 @@
 import json
 import mmap
 import os
-import shutil
-import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from cluster import attempt, run, wait_until
-from history import History
+from harness import VolumeCluster, attempt, run, wait_until
 
 FILES, SIZE = 120, 8192
 OPTIONS = ("--chunkserver-flag=--no-local-reads", "--master-flag=--max-read-leases=30",
@@ -20,7 +17,7 @@ def content(number, edition):
     return f"{number:04}{edition:4}".encode() * (SIZE // 8)
 
 
-class Trainer(History):
+class Trainer(VolumeCluster):
     """Writes through `top`, and reads through the mount `place`."""
 
     def prepare(self, *options):
@@ -68,13 +65,8 @@ def require_gone(folder):
 
 
 @pytest.fixture
-def site(request, namespaces, binaries, tmp_path):
-    options = getattr(request, "param", [])
-    if "--masters=3" in options and not shutil.which("etcd"):
-        pytest.skip("this needs etcd")
-    with Trainer.started(tmp_path, binaries, *OPTIONS, *options) as made:
-        yield made
-        run("umount", "--lazy", made.place)
+def site(request, start):
+    return start(3, *OPTIONS, *getattr(request, "param", []), kind=Trainer)
 
 
 def test_a_snapshot_is_replaced_under_its_name(site):
@@ -119,12 +111,9 @@ def test_a_lapsed_session_misses_nothing(site):
     site.prepare()
     site.require_local(site.live)
     folder, pid = site.enter_snapshot(), int(site.status()["pid"])
-    site.freeze(pid)
-    try:
+    with site.paused(pid):
         site.cairn("snapshot", "remove", "/v", "s")
         site.rewrite("new")
-    finally:
-        os.kill(pid, signal.SIGCONT)
     site.epoch(site.live, "new")
     require_gone(folder)
 

@@ -4,13 +4,12 @@ import errno
 import os
 
 import pytest
-from cluster import run, wait_until
-from history import MIB, History
+from harness import MIB, VolumeCluster, run, wait_until
 
 
 @pytest.fixture
 def cluster(namespaces, binaries, tmp_path):
-    with History.started(tmp_path, binaries) as made:
+    with VolumeCluster.started(tmp_path, binaries) as made:
         identity = made.join("tenant", "host", "--volume", "v")
         made.tenant = lambda *arguments: made.as_identity(identity, *arguments)
         yield made

@@ -6,13 +6,12 @@ import statistics
 import subprocess
 
 import pytest
-from cluster import attempt, run, wait_until
-from history import MIB, History
+from harness import MIB, VolumeCluster, attempt, run, wait_until
 
 
 @pytest.fixture
 def cluster(namespaces, binaries, tmp_path):
-    with History.started(tmp_path, binaries) as made:
+    with VolumeCluster.started(tmp_path, binaries) as made:
         made.cairn("volume", "create", "copy")
         made.copy = made.top.parent / "copy"
         yield made
@@ -44,7 +43,7 @@ def test_lost_data_stops_it_only_while_the_volume_has_it(cluster):
     update(cluster)
     cluster.write("lost", 0, b"a file that was never sent")
     cluster.take("sealed")
-    for segment in (cluster.disk("cs1") / "segments").iterdir():
+    for segment in (cluster.data("cs1") / "segments").iterdir():
         with open(segment, "r+b") as file:
             stored = file.read()
             for text in (b"the base's", b"a file that"):
@@ -79,7 +78,7 @@ def test_an_accepted_loss_costs_only_the_lost_chunks(cluster, loser, way):
     server = statistics.mode(holder.values())
     kept, removed, extended, *_ = lost = [name for name in names if holder[name] == server]
     cluster.lose(server)
-    listing = (cluster.binaries / "cairn", "--dir", cluster.directory, "loss", "list")
+    listing = cluster.command("loss", "list")
     assert wait_until(lambda: all(name in attempt(*listing).stdout for name in lost))
     cluster.cairn("loss", "accept", "--all", "--yes", "--reason=burnt")
     (cluster.top / removed).unlink()
@@ -132,7 +131,7 @@ def test_traffic_is_compressed_and_follows_the_change(cluster):
 
 def test_a_stalled_transfer_does_not_hold_up_the_targets_snapshots(cluster):
     cluster.write("f", 0, os.urandom(6 * MIB))
-    cairn = (cluster.binaries / "cairn", "--dir", cluster.directory)
+    cairn = cluster.command()
     with subprocess.Popen([*cairn, "mirror", "run", "/v", "--once", "--rate=1MB/s",
                            "--to", f"{cluster.masters()}/copy"]) as mirror:
         assert wait_until(lambda: int(cluster.json("status")["chunks"]) == 2, pause_s=0.05)

@@ -5,14 +5,12 @@ import random
 import shutil
 
 import pytest
-from cluster import wait_until
-from history import MIB, History
+from harness import MIB, wait_until
 
 
 @pytest.fixture
-def cluster(namespaces, binaries, tmp_path):
-    with History.started(tmp_path, binaries, "--policy", "chunk_bytes=4MiB", small_disks=6) as made:
-        yield made
+def cluster(start):
+    return start(3, "--policy", "chunk_bytes=4MiB", small_disks=6)
 
 
 class Image:
@@ -90,7 +88,7 @@ def test_a_server_that_was_full_catches_up_without_whole_copies(cluster):
     image = Image(cluster, 12 * MIB)
     cluster.fill("cs3")
     image.turn("full")
-    (cluster.disk("cs3") / "filler").unlink()
+    (cluster.data("cs3") / "filler").unlink()
     assert wait_until(lambda: cluster.used()["cs3"] >= 12 * MIB + 12 * 4096), cluster.used()
     cluster.wait_healthy()
     assert cluster.used()["cs3"] < 14 * MIB
@@ -177,7 +175,7 @@ def test_a_late_fork_does_not_replace_what_was_written_since_the_restore(cluster
     cluster.fill("cs1", "cs2", "cs3")
     cluster.write("f", 0, b"forked")
     for server in ("cs1", "cs2", "cs3"):
-        (cluster.disk(server) / "filler").unlink()
+        (cluster.data(server) / "filler").unlink()
     cluster.restore_metadata("cs1", "cs2", "cs3")
     cluster.cairn("snapshot", "remove", "/v", "one")
     cluster.write("f", 0, b"newest")
@@ -210,13 +208,13 @@ def test_the_model_holds_through_restores_policies_full_disks_and_lost_disks(clu
         cluster.fill(*servers)
         image.turn(name)
         for server in servers:
-            (cluster.disk(server) / "filler").unlink()
+            (cluster.data(server) / "filler").unlink()
 
     def lost(name):
         server = image.rng.choice(sorted(cluster.holders("/v/image")))
         cluster.kill(server)
-        shutil.rmtree(cluster.disk(server) / "index")
-        for segment in (cluster.disk(server) / "segments").iterdir():
+        shutil.rmtree(cluster.data(server) / "index")
+        for segment in (cluster.data(server) / "segments").iterdir():
             segment.unlink()
         cluster.cairn("up", "--only", server)
         cluster.wait_healthy()

@@ -1,67 +1,15 @@
 #!/usr/bin/env python3
 """Snapshots as mounts and commands see them, and `cairn clone`. Usage: view_test.py FOLDER-OF-PROGRAMS"""
 
-import ctypes
-import errno
 import fcntl
 import mmap
 import os
-import stat
-import struct
-import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run, wait_until  # noqa: E402
+from harness import error_of, main, require, run, wait_until
+from harness.libc import handle_of, open_by_handle
+from stream_test import describe, require_tree
 
 DATA = os.urandom(200_000)
-LIBC = ctypes.CDLL(None, use_errno=True)
-
-
-def error_of(call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return errno.errorcode[error.errno]
-    return None
-
-
-def describe(top):
-    """Everything about a tree that a snapshot or a clone preserves."""
-    found, first_names = {}, {}
-    for path in [top, *sorted(top.rglob("*"))]:
-        info, name = path.lstat(), str(path.relative_to(top))
-        found[name] = [info.st_mode, info.st_uid, info.st_gid, info.st_nlink, info.st_mtime_ns,
-                       first_names.setdefault(info.st_ino, name)]
-        if stat.S_ISLNK(info.st_mode):
-            found[name].append(os.readlink(path))
-            continue
-        found[name].append({key: os.getxattr(path, key) for key in os.listxattr(path)})
-        if stat.S_ISREG(info.st_mode):
-            found[name].append(hash(path.read_bytes()))
-    return found
-
-
-def require_tree(top, wanted):
-    found = describe(top)
-    require(found == wanted, f"{top}:\n{found}\ninstead of\n{wanted}")
-
-
-def handle_of(path):
-    handle = ctypes.create_string_buffer(struct.pack("I", 128), 136)
-    require(LIBC.name_to_handle_at(-100, bytes(path), handle, ctypes.byref(ctypes.c_int()), 0) == 0, path)
-    return handle
-
-
-def read_by_handle(mount, handle):
-    directory = os.open(mount, os.O_RDONLY)
-    descriptor = LIBC.open_by_handle_at(directory, handle, os.O_RDONLY)
-    os.close(directory)
-    if descriptor < 0:
-        return errno.errorcode[ctypes.get_errno()]
-    with open(descriptor, "rb") as file:
-        return file.read()
 
 
 def start(cluster):
@@ -108,7 +56,7 @@ def a_snapshot_stays_as_it_was(cluster):
     (live / "link").unlink()
     (live / "secret").chmod(0o644)
     atime = (past / "hard").stat().st_atime_ns
-    require_tree(past, cluster.tree)
+    require_tree(cluster.tree, past)
     require((past / "hard").stat().st_atime_ns == atime, "reading moved the access time")
     require(len({(top / "hard").stat().st_ino for top in (live, past, past.parent / "second")}) == 3,
             "programs would take two versions for one file")
@@ -129,7 +77,7 @@ def nothing_in_it_can_be_changed(cluster):
         require(error_of(*call) == "EROFS", f"{call}: {error_of(*call)}")
     cluster.require_refusal("exists", "mkdir", "/v/.snapshots")
     cluster.require_refusal("read-only", "policy", "set", "/v/.snapshots/first/d", "replicas=2")
-    require_tree(past, cluster.tree)
+    require_tree(cluster.tree, past)
 
 
 def every_way_of_reading_works(cluster):
@@ -150,9 +98,11 @@ def every_way_of_reading_works(cluster):
 
 def handles_stay_within_a_mounted_directory(cluster):
     cluster.below = cluster.mount("below", "-o", "subdir=/v/.snapshots/first/d")
-    require(read_by_handle(cluster.below, handle_of(cluster.past / "hard")) == DATA, "a handle within")
+    with open(open_by_handle(cluster.below, handle_of(cluster.past / "hard")), "rb") as file:
+        require(file.read() == DATA, "a handle within")
     for outside in (cluster.past / "secret", cluster.past.parent / "second/hard", cluster.live / "hard"):
-        require(read_by_handle(cluster.below, handle_of(outside)) == "ESTALE", f"{outside} is reachable")
+        require(error_of(open_by_handle, cluster.below, handle_of(outside)) == "ESTALE",
+                f"{outside} is reachable")
 
 
 def open_files_and_locks_survive_a_restart_of_the_master(cluster):
@@ -177,7 +127,7 @@ def a_real_entry_keeps_its_name(cluster):
 def a_clone_shares_chunks_until_it_is_written(cluster):
     clone = cluster.top / "w/clone"
     cluster.cairn("clone", "/v/.snapshots/first/", clone)
-    require_tree(clone, cluster.tree)
+    require_tree(cluster.tree, clone)
     chunks = {os.getxattr(top / "hard", "user.cairn.layout").split()[1] for top in (clone, cluster.past)}
     require(len(chunks) == 1, f"the data was copied: {chunks}")
     with open(clone / "hard", "ab", buffering=0) as file:
@@ -186,7 +136,7 @@ def a_clone_shares_chunks_until_it_is_written(cluster):
         file.write(b"later")
     require((cluster.top / "w/file").read_bytes() == DATA + b"more", "the clone of an open file")
     require((clone / "d/f").read_bytes() == DATA + b"morelater", "the written clone")
-    require_tree(cluster.past, cluster.tree)
+    require_tree(cluster.tree, cluster.past)
 
 
 def a_refused_clone_leaves_nothing(cluster):
@@ -212,7 +162,8 @@ def a_removed_snapshot_is_stale(cluster):
     cluster.cairn("snapshot", "remove", "/v", "second")
     require(not cluster.past.parent.exists(), ".snapshots outlives the last snapshot")
     cluster.cairn("snapshot", "create", "/v", "first")
-    require(read_by_handle(cluster.top, handle) == "ESTALE", "an old handle leads into a new snapshot")
+    require(error_of(open_by_handle, cluster.top, handle) == "ESTALE",
+            "an old handle leads into a new snapshot")
     cluster.require_refusal("in a snapshot", "fsck", "/v/.snapshots/first")
     cluster.cairn("fsck")
 
@@ -229,7 +180,7 @@ def numbers_skip_ahead_after_a_restore_of_the_metadata(cluster):
     os.link(live / "hard", live / "far/near")
     require((live / "far").stat().st_ino >> 32 != 0, "the snapshot would need only one page")
     cluster.cairn("snapshot", "create", "/v", "later")
-    require_tree(live / ".snapshots/later", describe(live))
+    require_tree(describe(live), live / ".snapshots/later")
     require((live / ".snapshots/later").stat().st_ino >> 32 != page + 1, "lost snapshots' numbers recur")
 
 

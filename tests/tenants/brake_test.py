@@ -3,15 +3,11 @@
 
 import os
 import struct
-import sys
 import time
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from data_wire import DataLink, capabilities, stamped  # noqa: E402
-from secured import main, require  # noqa: E402
-from wire import Session  # noqa: E402
+from harness import main, require
+from harness.data_wire import DataLink, capabilities, stamped
+from harness.wire import Session
 
 DATA = os.urandom(1 << 20)
 

@@ -1,24 +1,15 @@
 #!/usr/bin/env python3
 """The measurement behind bench/du. Usage: du_scale.py FOLDER-OF-PROGRAMS [FILES]"""
 
-import os
 import statistics
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require  # noqa: E402
+from harness import main, require
+from harness.files import make_empty_files
 
 PER_DIRECTORY = 1000
-
-
-def populate(directory):
-    directory.mkdir(parents=True)
-    for number in range(PER_DIRECTORY):
-        os.mknod(directory / str(number))
 
 
 def milliseconds(cluster, files, *flags):
@@ -36,7 +27,8 @@ def measure(cluster):
     print(f"{'files':>9}{'du -s, ms':>12}{'walk, ms':>12}")
     for files in (PER_DIRECTORY, most):
         with ThreadPoolExecutor(4) as pool:
-            list(pool.map(populate, [top / str(files) / str(n) for n in range(files // PER_DIRECTORY)]))
+            list(pool.map(make_empty_files,
+                          [top / str(files) / str(n) for n in range(files // PER_DIRECTORY)]))
         quick = statistics.median(milliseconds(cluster, files) for _ in range(21))
         print(f"{files:9}{quick:12.1f}{milliseconds(cluster, files, '--exclude=nothing'):12.0f}", flush=True)
 

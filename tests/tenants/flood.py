@@ -12,13 +12,10 @@ import ssl
 import statistics
 import sys
 import time
-from pathlib import Path
 from types import SimpleNamespace
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require  # noqa: E402
-from wire import Ended, Link, Session, pb  # noqa: E402
+from harness import main, require
+from harness.wire import Ended, Link, Session, pb
 
 SESSIONS = 16
 REQUESTS = 30_000  # of each session; more than it gets through

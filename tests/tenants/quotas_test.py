@@ -5,16 +5,13 @@ import errno
 import itertools
 import mmap
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run, wait_until  # noqa: E402
-from wire import Session, pb  # noqa: E402
+from harness import MIB, equal, main, require, run, wait_until
+from harness.wire import Session, pb
 
-KIB, MIB = 1 << 10, 1 << 20
+KIB = 1 << 10
 QUOTA_CREDIT = 1 << 17
 MOUNTS = []
 
@@ -39,10 +36,6 @@ def fill(file, block=64 * KIB):
 def fill_new(path, block=64 * KIB, mode="wb"):
     with open(path, mode, buffering=0) as file:
         return fill(file, block)
-
-
-def equal(found, wanted):
-    require(found == wanted, f"wanted {wanted}, found {found}")
 
 
 def limited(cluster, name, *limits):
@@ -245,7 +238,7 @@ def those_who_lose_a_volume_are_told(cluster):
     cluster.cairn("volume", "create", "gone")
     identity = cluster.join("tenant", "host", "--volume", "gone")
     mount = cluster.mount("tenant", "-o", f"identity={identity},subdir=/gone")
-    token = cluster.cairn("token", "create", "--role", "host", "--volume", "gone").strip()
+    token = cluster.token("host", "--volume", "gone")
     warning = cluster.json("volume", "remove", "gone")["warning"]
     require("granted to identity tenant, token " in warning, warning)
     cluster.require_refusal("was removed", "join", token, "--identity", str(cluster.scratch / "late"))

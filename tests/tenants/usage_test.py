@@ -6,13 +6,9 @@ import json
 import os
 import random
 import re
-import sys
-import urllib.request
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, wait_until  # noqa: E402
+from harness import main, require, wait_until
 
 WALK = "--exclude=nothing"
 SEED = int(os.environ.get("CAIRN_SEED", "1"))
@@ -21,11 +17,7 @@ REFUSALS = (errno.ENOENT, errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENOTE
 
 
 def metric(cluster, pattern):
-    parts = json.loads((cluster.directory / "cluster.json").read_text())["parts"]
-    address = next(part["metrics"] for part in parts if part["name"] == "master")
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://{address}/metrics") as page:
-        return sum(map(float, re.findall(rf"(?m)^cairn_master_{pattern}\S* (\S+)$", page.read().decode())))
+    return sum(map(float, re.findall(rf"(?m)^cairn_master_{pattern}\S* (\S+)$", cluster.metrics())))
 
 
 def requests(cluster, op):

@@ -1,29 +1,16 @@
 #!/usr/bin/env python3
 """Volumes through the command line and two mounts. Usage: volumes_test.py FOLDER-OF-PROGRAMS"""
 
-import errno
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import main, require, run, wait_until  # noqa: E402
+from harness import main, require, require_error, run, wait_until
 
 DATA = os.urandom(200_000)
 
 
 def info(cluster, name):
     return cluster.json("volume", "list", name)["volumes"][0]
-
-
-def fails(number, call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return require(error.errno == number, f"expected {errno.errorcode[number]}: {error}")
-    raise AssertionError(f"{call.__name__}{arguments} succeeded")
 
 
 def start(cluster):
@@ -62,11 +49,11 @@ def nothing_crosses_a_border(cluster):
     top = cluster.one
     (top / "a/f").write_bytes(DATA)
     for other in ("b/f", "plain/f", "f"):
-        fails(errno.EXDEV, os.rename, top / "a/f", top / other)
-        fails(errno.EXDEV, os.link, top / "a/f", top / other)
+        require_error("EXDEV", os.rename, top / "a/f", top / other)
+        require_error("EXDEV", os.link, top / "a/f", top / other)
     for source, target in (("b", "c"), ("b", "a/b"), ("plain", "b")):
-        fails(errno.EBUSY, os.rename, top / source, top / target)
-    fails(errno.EBUSY, os.rmdir, top / "b")
+        require_error("EBUSY", os.rename, top / source, top / target)
+    require_error("EBUSY", os.rmdir, top / "b")
     require(wait_until(lambda: int(info(cluster, "a")["used_bytes"]) >= len(DATA)), "no usage")
 
 

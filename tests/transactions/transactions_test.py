@@ -8,58 +8,50 @@ import shutil
 import signal
 import struct
 import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "security"))
-from secured import Secured, main, require, wait_until  # noqa: E402
+from harness import MIB, Cluster, as_uid, equal, main, require, wait_until
 
 CONFLICT, UNKNOWN = 7, 8
-MIB = 1 << 20
 
 
-def equal(found: object, wanted: object) -> None:
-    require(found == wanted, f"wanted {wanted!r}, found {found!r}")
-
-
-def command(cluster: Secured, *words: str) -> list[str]:
+def command(cluster: Cluster, *words: str) -> list[str]:
     return [str(cluster.binaries / "cairn"), "--master", cluster.masters(), *words]
 
 
-def feed(cluster: Secured, text: str, *words: str, uid: int = 0) -> subprocess.CompletedProcess[str]:
-    user = ["setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups", "env", "-i"] if uid else []
+def feed(cluster: Cluster, text: str, *words: str, uid: int = 0) -> subprocess.CompletedProcess[str]:
+    user = [*as_uid(uid), "env", "-i"] if uid else []
     return subprocess.run(user + command(cluster, *words), input=text, capture_output=True, text=True)
 
 
-def commit(cluster: Secured, *lines: str, uid: int = 0) -> list[str]:
+def commit(cluster: Cluster, *lines: str, uid: int = 0) -> list[str]:
     result = feed(cluster, "\n".join(lines), "transaction", "--json", uid=uid)
     require(result.returncode == 0, f"{lines}: {result}")
     return [operation["version"] for operation in json.loads(result.stdout)["operations"]]
 
 
-def refused(cluster: Secured, code: int, reason: str, *lines: str, uid: int = 0) -> None:
+def refused(cluster: Cluster, code: int, reason: str, *lines: str, uid: int = 0) -> None:
     result = feed(cluster, "\n".join(lines), "transaction", uid=uid)
     require(result.returncode == code and reason in result.stderr, f"wanted {code}, {reason}: {result}")
     require("unresolved writes" not in result.stderr, f"the session ended during a recall: {result}")
 
 
-def version(cluster: Secured, *words: str | Path) -> str:
+def version(cluster: Cluster, *words: str | Path) -> str:
     return cluster.cairn("version-of", *words).strip()
 
 
-def mounted(cluster: Secured, path: str) -> Path:
+def mounted(cluster: Cluster, path: str) -> Path:
     return cluster.directory / "seen" / path
 
 
-def start(cluster: Secured) -> None:
+def start(cluster: Cluster) -> None:
     os.umask(0o022)
     cluster.cairn("up", "--no-mount", "--chunkservers", "3", "--master-flag=--session-lease-ms=60000")
     cluster.mount("seen")
 
 
-def steps_see_earlier_ones_and_fail_together(cluster: Secured) -> None:
+def steps_see_earlier_ones_and_fail_together(cluster: Cluster) -> None:
     steps = ["require-absent /set/v1", "mkdir /set", "mkdir /set/new mode=750", "put /set/new/a first",
              r'put /set/new/a "two words\n"', "put /set/new/empty ''", "rename /set/new /set/v1",
              "symlink v1 /set/now", "link /set/now/a /set/b"]
@@ -75,7 +67,7 @@ def steps_see_earlier_ones_and_fail_together(cluster: Secured) -> None:
     refused(cluster, CONFLICT, "it exists", *steps)
 
 
-def a_buffered_write_changes_the_version(cluster: Secured) -> None:
+def a_buffered_write_changes_the_version(cluster: Cluster) -> None:
     first = feed(cluster, "one", "swap", "/f", "absent").stdout.strip()
     equal(mounted(cluster, "f").read_text(), "one")
     equal(version(cluster, "/f"), first)
@@ -94,7 +86,7 @@ def a_buffered_write_changes_the_version(cluster: Secured) -> None:
     refused(cluster, CONFLICT, "replaced", f"require-inode /f {first}")
 
 
-def concurrent_swaps_lose_no_update(cluster: Secured) -> None:
+def concurrent_swaps_lose_no_update(cluster: Cluster) -> None:
     def count(worker: int) -> None:
         copy, done = cluster.scratch / f"count{worker}", 0
         while done < 4:
@@ -130,7 +122,7 @@ def random_step(choose: random.Random, model: Path) -> tuple[str, bool]:
     return line, True
 
 
-def random_transactions_agree_with_a_local_file_system(cluster: Secured) -> None:
+def random_transactions_agree_with_a_local_file_system(cluster: Cluster) -> None:
     choose, model = random.Random(40), cluster.scratch / "model"
     model.mkdir()
     commit(cluster, "mkdir /m")
@@ -148,7 +140,7 @@ def random_transactions_agree_with_a_local_file_system(cluster: Secured) -> None
         equal(tree(mounted(cluster, "m")), tree(model))
 
 
-def limits_are_reached_but_not_passed(cluster: Secured) -> None:
+def limits_are_reached_but_not_passed(cluster: Cluster) -> None:
     local = cluster.scratch / "large"
     local.write_bytes(random.Random(1).randbytes(MIB))
     lines = ["mkdir /many", f"put-file /many/large {local}", *(f"put /many/{n} {n}" for n in range(126))]
@@ -173,7 +165,7 @@ def limits_are_reached_but_not_passed(cluster: Secured) -> None:
     equal(mounted(cluster, "large-tree/125").read_text(), "125")
 
 
-def put_keeps_and_obeys_permissions(cluster: Secured) -> None:
+def put_keeps_and_obeys_permissions(cluster: Cluster) -> None:
     commit(cluster, "mkdir /p", "put /p/shared old", "put /p/roots old", "mkdir /p/closed mode=700")
     shared = mounted(cluster, "p/shared")
     shared.parent.chmod(0o777)
@@ -192,7 +184,7 @@ def put_keeps_and_obeys_permissions(cluster: Secured) -> None:
     equal(os.getxattr(shared, "system.posix_acl_access"), acl)
 
 
-def volumes_snapshots_and_the_trash_hold(cluster: Secured) -> None:
+def volumes_snapshots_and_the_trash_hold(cluster: Cluster) -> None:
     cluster.cairn("volume", "create", "v")
     cluster.cairn("policy", "set", "/v", "--trash", "1h")
     commit(cluster, "put /v/f old", "put /v/doomed kept", "symlink /set /v/out")
@@ -208,7 +200,7 @@ def volumes_snapshots_and_the_trash_hold(cluster: Secured) -> None:
     equal((cluster.scratch / "then").read_text(), "old")
 
 
-def a_put_through_a_link_has_the_policy_of_its_target(cluster: Secured) -> None:
+def a_put_through_a_link_has_the_policy_of_its_target(cluster: Cluster) -> None:
     commit(cluster, "mkdir /single", "symlink ../triple /single/link", "symlink /v/f /single/foreign")
     cluster.cairn("policy", "set", "/single", "--replicas", "1", "--write-quorum", "1")
     for content in ("created", "replaced"):
@@ -219,7 +211,7 @@ def a_put_through_a_link_has_the_policy_of_its_target(cluster: Secured) -> None:
     equal(mounted(cluster, "single/foreign").read_text(), "here")
 
 
-def quotas_count_the_net_change(cluster: Secured) -> None:
+def quotas_count_the_net_change(cluster: Cluster) -> None:
     commit(cluster, "mkdir /q")
     cluster.cairn("quota", "set", "/q", "--inodes", "4", "--bytes", "512K")
     refused(cluster, 1, "quota", *(f"mkdir /q/{n}" for n in range(5)))
@@ -231,7 +223,7 @@ def quotas_count_the_net_change(cluster: Secured) -> None:
     equal(cluster.json("quota", "get", "/q")["quotas"][0]["used_inodes"], 4)
 
 
-def an_unanswered_commit_is_reported_as_unknown(cluster: Secured) -> None:
+def an_unanswered_commit_is_reported_as_unknown(cluster: Cluster) -> None:
     script = cluster.scratch / "script"
     script.write_text("unlink /held")
     commit(cluster, f"put-file /held {cluster.scratch / 'large'}")
@@ -249,7 +241,7 @@ def an_unanswered_commit_is_reported_as_unknown(cluster: Secured) -> None:
     require(waited and writer.returncode == UNKNOWN and b"may have been committed" in message, str(message))
 
 
-def nothing_is_left_behind(cluster: Secured) -> None:
+def nothing_is_left_behind(cluster: Cluster) -> None:
     require(wait_until(lambda: int(cluster.json("status")["sessions"]) == 1, 20), "a goodbye was lost")
     cluster.cairn("fsck")
 

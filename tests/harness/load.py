@@ -4,9 +4,11 @@ import multiprocessing
 import os
 import random
 import time
+from collections.abc import Callable
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
-from cluster import require, wait_until
+from .checks import require, wait_for, wait_until
 
 FILES = 12
 MAX_WRITE_BYTES = 150_000
@@ -87,3 +89,35 @@ class Load:
     def verify(self, mount: Path) -> None:
         for name in {*os.listdir(self._model), *os.listdir(mount / self.name)}:
             self._compare(mount / self.name / name)
+
+
+class ThreadLoad:
+    """Rewrites a few files without a pause, with `content` of the turn's number, and reads each back."""
+
+    def __init__(self, name: str, content: Callable[[int], bytes], files: int) -> None:
+        self._name, self._content, self._files = name, content, files
+        self._turns, self._stop = 0, False
+
+    def start(self, writer: Path, reader: Path) -> None:
+        self._result = ThreadPool(1).apply_async(self._work, (writer, reader))
+
+    def _work(self, writer: Path, reader: Path) -> None:
+        with open(writer / self._name, "wb", buffering=0) as journal:
+            while not self._stop:
+                name, content = f"{self._name}.{self._turns % self._files}", self._content(self._turns)
+                (writer / name).write_bytes(content)
+                require((reader / name).read_bytes() == content, f"turn {self._turns} reads other bytes")
+                journal.write(b".")
+                os.fsync(journal)
+                self._turns += 1
+        require((reader / self._name).read_bytes() == b"." * self._turns, "the journal lost a write")
+
+    def require_progress(self) -> None:
+        goal = self._turns + 10
+        wait_for(f"turn {goal} of the load", lambda: self._result.ready() or self._turns >= goal)
+        if self._result.ready():
+            self._result.get()
+
+    def finish(self) -> None:
+        self._stop = True
+        self._result.get()

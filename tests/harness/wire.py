@@ -7,23 +7,24 @@ import ssl
 import struct
 import sys
 import tempfile
-from pathlib import Path
 from types import SimpleNamespace
+from typing import Any, Self
 
-from secured import require, run
+from .checks import require
+from .commands import ROOT, run
+from .files import crc32c
 
-ROOT = Path(__file__).resolve().parents[2]
 WIRE_VERSION = 2
 CODE_NAMES = dict(re.findall(r'StatusCode::(k\w+), "(\w+)"', (ROOT / "common/status.cc").read_text()))
 
 
-def enumerators(header, name):
+def enumerators(header: str, name: str) -> dict[str, int]:
     """The values of a C++ enum class, by name."""
-    body = re.search(rf"enum class {name}\b.*?{{(.*?)^}};", (ROOT / header).read_text(), re.S | re.M)[1]
+    body = re.findall(rf"enum class {name}\b.*?{{(.*?)^}};", (ROOT / header).read_text(), re.S | re.M)[0]
     return {key: int(value) for key, value in re.findall(r"^\s*(k\w+) =\s+(\d+)", body, re.M)}
 
 
-def load_protos():
+def load_protos() -> Any:
     with tempfile.TemporaryDirectory() as folder:
         run("protoc", "-I", ROOT, f"--python_out={folder}", *ROOT.glob("proto/cairn/*.proto"))
         sys.path.insert(0, folder)
@@ -40,24 +41,15 @@ CODES = {value: CODE_NAMES.get(key) for key, value in enumerators("common/status
 FRAMES = enumerators("common/net/control_connection.h", "ControlFrame")
 
 
-def code(reply):
+def code(reply: Any) -> str | None:
     """For example "ok" or "access_denied"."""
     return CODES[reply.status.code]
-
-
-def crc32c(data):
-    crc = 0xffffffff
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82f63b78 if crc & 1 else 0)
-    return crc ^ 0xffffffff
 
 
 class Ended(Exception):
     """The master ended the stream, with this status."""
 
-    def __init__(self, status):
+    def __init__(self, status: Any) -> None:
         super().__init__(f"{CODES[status.code]}: {status.message!r}")
         self.status = status
 
@@ -65,7 +57,7 @@ class Ended(Exception):
 class Link:
     """Frames on one connection. `identity`: a directory, "plaintext" or "no certificate"."""
 
-    def __init__(self, address, identity, alpn="cairn"):
+    def __init__(self, address: str, identity: Any, alpn: str = "cairn") -> None:
         host, port = address.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=90)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -78,22 +70,22 @@ class Link:
             self.socket = context.wrap_socket(self.socket)
         self.input = self.socket.makefile("rb")
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.close()
 
-    def close(self):
+    def close(self) -> None:
         self.input.close()
         self.socket.close()
 
-    def send_frame(self, kind, meta=b"", data=b"", request_id=0):
+    def send_frame(self, kind: int, meta: bytes = b"", data: bytes = b"", request_id: int = 0) -> None:
         header = struct.pack("<4sBBHQIII", b"CRNF", WIRE_VERSION, kind, 0, request_id, len(meta), len(data),
                              crc32c(meta))
         self.socket.sendall(header + struct.pack("<I", crc32c(header)) + meta + data)
 
-    def read_frame(self):
+    def read_frame(self) -> tuple[int, bytes, bytes]:
         """Returns type, meta and data."""
         header = self.input.read(32)
         if len(header) < 32:
@@ -101,10 +93,10 @@ class Link:
         meta_bytes, data_bytes = struct.unpack_from("<II", header, 16)
         return header[5], self.input.read(meta_bytes), self.input.read(data_bytes)
 
-    def send(self, message):
+    def send(self, message: Any) -> None:
         self.send_frame(FRAMES["kMessage"], message.SerializeToString())
 
-    def read(self, message_type):
+    def read(self, message_type: Any) -> Any:
         kind, meta, _ = self.read_frame()
         if kind == FRAMES["kEnd"]:
             raise Ended(pb.StatusProto(code=int.from_bytes(meta[:2], "little"), message=meta[2:]))
@@ -115,7 +107,7 @@ class Link:
 class Session(Link):
     """Claims to be root. It answers recalls and renews only during calls, so keep it short."""
 
-    def __init__(self, address, identity, **hello):
+    def __init__(self, address: str, identity: Any, **hello: Any) -> None:
         super().__init__(address, identity)
         self.number = 0
         self.send(pb.ClientMessage(hello=dict(wire_version=WIRE_VERSION, **hello)))
@@ -124,13 +116,13 @@ class Session(Link):
             self.close()
             raise Ended(self.hello.status)
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.send(pb.ClientMessage(goodbye={}))
         while self.read_frame()[0] != FRAMES["kEnd"]:
             pass
         self.close()
 
-    def call(self, **request):
+    def call(self, **request: Any) -> Any:
         """Returns the Reply. The MasterMessage around it is left in `last`."""
         self.number += 1
         self.send(pb.ClientMessage(renew={}))
@@ -144,15 +136,15 @@ class Session(Link):
                 self.send(pb.ClientMessage(recall_reply=dict(inode=item.inode, number=item.number, done=True,
                                                              keep=pb.LEASE_NONE)))
 
-    def expect(self, wanted, **request):
+    def expect(self, wanted: str, **request: Any) -> Any:
         reply = self.call(**request)
         require(code(reply) == wanted, f"{request}: wanted {wanted}, got {code(reply)}: {reply}")
         return reply
 
-    def ok(self, **request):
+    def ok(self, **request: Any) -> Any:
         return self.expect("ok", **request)
 
-    def resolve(self, path):
+    def resolve(self, path: str) -> Any:
         """The EntryResult, with layout."""
         entry = pb.EntryResult(attr={"inode": 1})
         for name in path.encode().strip(b"/").split(b"/"):
