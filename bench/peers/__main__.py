@@ -33,7 +33,7 @@ def main():
     parser.add_argument("--mib", type=int, default=1024, help="MiB of the streams (default: 1024)")
     parser.add_argument("--files", type=int, default=6000, help="files of the tree (default: 6000)")
     parser.add_argument("--one-core", action="store_true", help=systems.ONE_CORE_HELP)
-    parser.add_argument("--out", help="where the tables go (default: build/co-located, with --link docs/benchmarks, with --one-core build/one-core)")
+    parser.add_argument("--out", help="where the tables go (default: build/co-located, with --link build/link, with --one-core build/one-core)")
     parser.add_argument("--work", help="where the systems keep their data (default: a new directory in /var/tmp, removed at the end)")
     parser.add_argument("--against", metavar="BIN", help="run Cairn (or --systems) in turns with the programs of another build, and print the ratios")
     parser.add_argument("--bin", metavar="BIN", help="with --link: measure these programs of Cairn, and build nothing")
@@ -79,7 +79,7 @@ def main():
         parser.error(f"unknown system {unknown[0]}; there are {', '.join(systems.ALL)}")
     if arguments.rounds < 1 or arguments.mib < 4 or arguments.files < 100:
         parser.error("at least 1 round, 4 MiB and 100 files")
-    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/one-core" if arguments.one_core else "docs/benchmarks" if linked else "build/co-located"))
+    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/one-core" if arguments.one_core else "build/link" if linked else "build/co-located"))
     if arguments.one_core:
         systems.keep_to_one_core()
 

@@ -11,57 +11,25 @@ import multiprocessing
 import os
 import signal
 import statistics
-import subprocess
-import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from creates import create_files
+from harness import Cluster, bench, run, scratch_directory, wait_for
 
 FIRST_STEP = 1000
 AFTERMATH_S = 3  # the probe goes on for so long after service is back, to catch a second pause
 PATIENCE_S = 600
 
 
-def output(*command: str | Path) -> str:
-    result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    if result.returncode != 0:
-        raise RuntimeError(f"{' '.join(map(str, command))}: exit {result.returncode}\n{result.stderr}")
-    return result.stdout
-
-
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"no {what} after {PATIENCE_S} s")
-        time.sleep(0.5)
-
-
-class Cluster:
-    def __init__(self, work: Path, binaries: Path) -> None:
-        self.work = work
-        self.binaries = binaries
-        self.mount = work / "mnt"
-
-    def cairn(self, *arguments: str | Path) -> str:
-        return output(self.binaries / "cairn", "--dir", self.work / "cluster", *arguments)
-
-    def group(self) -> Any:
-        return json.loads(self.cairn("master", "list", "--json"))
-
-    def pid_file(self, part: str) -> Path:
-        return self.work / f"cluster/run/{part}.pid"
-
-    def pid(self, part: str) -> int:
-        return int(self.pid_file(part).read_text())
-
-    def settled(self) -> bool:
-        status = json.loads(self.cairn("status", "--json"))
+def wait_settled(cluster: Cluster) -> None:
+    def settled() -> bool:
+        status = cluster.json("status")
         roles = sorted(master["role"] for master in status["master_group"]["masters"])
         return status["health"] == "healthy" and roles == ["leader", "standby", "standby"]
+    wait_for("a healthy cluster", settled, PATIENCE_S, 0.5)
 
 
 @contextlib.contextmanager
@@ -86,16 +54,14 @@ def hand_over(cluster: Cluster, leader: int) -> Iterator[None]:
 
 @contextlib.contextmanager
 def kill_with_mount(cluster: Cluster, leader: int) -> Iterator[None]:
-    other = cluster.work / "other"
-    other.mkdir(exist_ok=True)
-    output(cluster.binaries / "cairn-mount", cluster.group()["masters"][0]["address"], other,
-           "--pid-file", cluster.pid_file("other"), "--log-file", cluster.work / "other.log")
+    other = cluster.mount("other", "--pid-file", cluster.directory / "run/other.pid", through="master1")
     (other / "leased").write_bytes(b"x")
     os.kill(leader, signal.SIGSTOP)  # so that it does not see the mount die
     os.kill(cluster.pid("other"), signal.SIGKILL)
     with kill(cluster, leader):
         yield
-    output("umount", "-l", other)
+    run("umount", "-l", other)
+    other.rmdir()
 
 
 FAULTS = {"kill": kill, "SIGSTOP": freeze, "handover": hand_over, "kill with a mount": kill_with_mount}
@@ -119,36 +85,36 @@ def probe(path: Path, stop: Path) -> float:
 
 
 def measure_pause(cluster: Cluster, fault: str) -> float:
-    wait_until("healthy cluster", cluster.settled)
-    leader = cluster.group()["leader"]
-    stop = cluster.work / "stop"
+    wait_settled(cluster)
+    leader = cluster.json("master", "list")["leader"]
+    stop = cluster.scratch / "stop"
     stop.unlink(missing_ok=True)
     # A process, because a child that inherits the probe's descriptor would wait for the mount to close it.
     with multiprocessing.Pool(1) as pool:
-        longest = pool.apply_async(probe, (cluster.mount / "probe", stop))
+        longest = pool.apply_async(probe, (cluster.scratch / "mnt/probe", stop))
         time.sleep(1)
         with FAULTS[fault](cluster, cluster.pid(leader)):
-            write_one(cluster.mount / "back")
+            write_one(cluster.scratch / "mnt/back")
             time.sleep(AFTERMATH_S)
             stop.touch()
-            if cluster.group()["leader"] == leader:
+            if cluster.json("master", "list")["leader"] == leader:
                 raise RuntimeError(f"{leader} still leads after: {fault}")
             return longest.get(PATIENCE_S)
 
 
 def grow(cluster: Cluster, first: int, end: int, arguments: argparse.Namespace) -> dict[str, Any]:
-    start, epoch = time.monotonic(), int(cluster.group()["epoch"])
+    start, epoch = time.monotonic(), int(cluster.json("master", "list")["epoch"])
     sizes: list[float] = []
     with concurrent.futures.ProcessPoolExecutor(1) as pool:
-        job = pool.submit(create_files, cluster.mount / f"to{end}", end - first, arguments.bytes,
+        job = pool.submit(create_files, cluster.scratch / f"mnt/to{end}", end - first, arguments.bytes,
                           arguments.processes)
         while not sizes or not job.done():
             concurrent.futures.wait([job], timeout=2)
             seconds = time.monotonic() - start
-            group = cluster.group()
+            group = cluster.json("master", "list")
             sizes.append(max(int(member["database_bytes"]) for member in group["etcd"]["members"]) / 2**20)
             if len(sizes) % 15 == 0:
-                inodes = json.loads(cluster.cairn("status", "--json"))["inodes"]
+                inodes = cluster.json("status")["inodes"]
                 print(f"  {seconds:.0f} s: {inodes} inodes, etcd {sizes[-1]:.0f} MiB", flush=True)
         job.result()
     rate, failovers = (end - first) / seconds, int(group["epoch"]) - epoch
@@ -159,7 +125,6 @@ def grow(cluster: Cluster, first: int, end: int, arguments: argparse.Namespace) 
 
 
 def measure(cluster: Cluster, arguments: argparse.Namespace) -> None:
-    cluster.cairn("up", "--masters", "3", "--mount", cluster.mount)
     rows: list[dict[str, Any]] = []
     for files in sorted({FIRST_STEP, arguments.files}):
         rows.append(grow(cluster, rows[-1]["files"] if rows else 0, files, arguments))
@@ -170,7 +135,7 @@ def measure(cluster: Cluster, arguments: argparse.Namespace) -> None:
             rows[-1]["pauses_s"][fault] = pauses
             if arguments.json:
                 arguments.json.write_text(json.dumps(rows, indent=1) + "\n")
-        wait_until("healthy cluster", cluster.settled)
+        wait_settled(cluster)
     print(cluster.cairn("master", "verify"), end="")
 
 
@@ -182,23 +147,16 @@ def main() -> None:
     parser.add_argument("--processes", type=int, default=32, help="that create the files")
     parser.add_argument("--rounds", type=int, default=3, help="failovers of each kind at each size")
     parser.add_argument("--work", default="/var/tmp", help="where the cluster keeps its data during the run")
-    parser.add_argument("--bin", type=Path, default=Path(__file__).resolve().parents[2] / "build/release/bin",
-                        help="the programs; if given, nothing is built")
+    parser.add_argument("--bin", type=Path, help="the programs; if given, nothing is built")
     parser.add_argument("--json", type=Path, help="also write all samples to this file")
     arguments = parser.parse_args()
     if arguments.files < FIRST_STEP or arguments.bytes < 0 or min(arguments.processes, arguments.rounds) < 1:
         parser.error(f"at least {FIRST_STEP} files, 0 bytes, 1 process and 1 round")
-    output("ip", "link", "set", "lo", "up")
-    with tempfile.TemporaryDirectory(prefix="cairn-failover-", dir=arguments.work) as work:
-        cluster = Cluster(Path(work).resolve(), arguments.bin.resolve())
-        try:
+    binaries = bench.begin(arguments.bin)
+    with scratch_directory(arguments.work) as work:
+        cluster = Cluster(work / "cluster", binaries)
+        with cluster.running("--masters=3", "--mount", work / "mnt"):
             measure(cluster, arguments)
-        except (RuntimeError, OSError):
-            for log in sorted(cluster.work.glob("cluster/log/m*.log")):
-                print(output("tail", "-v", "-n", "30", log))
-            raise
-        finally:
-            cluster.cairn("down")
 
 
 if __name__ == "__main__":

@@ -8,13 +8,12 @@ Needs root, rclone, MooseFS's packages and a release build.
 import argparse
 import os
 import pathlib
-import sys
-import tempfile
 import time
 
 import link
 import remote_cairn
 import systems
+from harness import bench, scratch_directory
 
 PER_DIRECTORY = 100
 
@@ -61,11 +60,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="bench/incremental", description=__doc__)
     parser.add_argument("--files", type=int, default=100_000, help="default: 100000")
     files = parser.parse_args().files
-    if os.getpid() != 1:  # start again in private namespaces, so that nothing outlives the run
-        namespaces = ("--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
-    with tempfile.TemporaryDirectory(prefix="cairn-incremental-", dir="/var/tmp") as work:
-        measure(pathlib.Path(work), files)
+    bench.begin()
+    with scratch_directory("/var/tmp") as work:
+        measure(work, files)
 
 
 if __name__ == "__main__":

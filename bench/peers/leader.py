@@ -12,17 +12,16 @@ import resource
 import socket
 import statistics
 import subprocess
-import tempfile
 import threading
 import time
 from pathlib import Path
 
 from creates import create_files, fill_directories
-from link_workloads import cpu_seconds_of, peak_resident_mib
+from harness import MIB, bench, cpu_seconds, memory_bytes, scratch_directory
+from harness.commands import BUILT
 from remote_masters import ETCD_PORTS, MASTERS, RemoteThreeMasters
-from systems import REPOSITORY, set_up_network, wait_for
+from systems import set_up_network, wait_for
 
-BUILD = REPOSITORY / "build/release/bin"
 CREATES = 10_000
 ETCD_DELAY_S = 0.005
 
@@ -36,7 +35,7 @@ class Crowd:
             cairn.join_as(role, cairn.work / role)
         self.cairn = cairn
         self.leader = cairn.ask("master", "list")["leader"]
-        self.peers = subprocess.Popen([BUILD / "mock_peers", cairn.work, *cairn.master.split(",")], text=True,
+        self.peers = subprocess.Popen([BUILT / "mock_peers", cairn.work, *cairn.master.split(",")], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.tell("leader", MASTERS.index(self.leader))
 
@@ -54,12 +53,12 @@ class Crowd:
     def step(self, title: str, word: str, number: int, rest_s: float = 0) -> tuple[float, float]:
         """Returns the seconds that it took, and those of the leader's CPU."""
         pid, rounds = self.cairn.parts[self.leader].pid, self.long_rounds()
-        began, before = time.monotonic(), cpu_seconds_of(pid)
+        began, before = time.monotonic(), cpu_seconds(pid)
         lapses = self.tell(word, number)
         time.sleep(rest_s)
-        took, used = time.monotonic() - began, cpu_seconds_of(pid) - before
+        took, used = time.monotonic() - began, cpu_seconds(pid) - before
         status = self.cairn.ask("status")
-        print(f"{title:42} {took:5.1f} s, CPU {used:5.2f} s, peak {peak_resident_mib(pid):4.0f} MiB, "
+        print(f"{title:42} {took:5.1f} s, CPU {used:5.2f} s, peak {memory_bytes(pid) / MIB:4.0f} MiB, "
               f"{self.long_rounds() - rounds:.0f} rounds over 100 ms, {status.get('read_leases')} leases, "
               f"{lapses} lapses, epoch {status['master_group']['epoch']}", flush=True)
         return took, used
@@ -144,13 +143,14 @@ def main() -> None:
     parser.add_argument("--servers", type=int, default=500)
     parser.add_argument("--sessions", type=int, default=5000)
     parser.add_argument("--leases", type=int, default=500, help="that each session asks for; at most 4096")
-    parser.add_argument("--bin", type=Path, default=BUILD, help="the programs; if given, nothing is built")
+    parser.add_argument("--bin", type=Path, help="the programs; if given, nothing is built")
     arguments = parser.parse_args()
+    binaries = bench.begin(arguments.bin, "mock_peers")
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     set_up_network()
-    with tempfile.TemporaryDirectory(prefix="cairn-leader-", dir="/var/tmp") as work:
-        cairn = RemoteThreeMasters(Path(work), arguments.bin.resolve())
+    with scratch_directory("/var/tmp") as work:
+        cairn = RemoteThreeMasters(work, binaries)
         try:
             {"crowd": crowd, "etcd": etcd}[arguments.what](cairn, arguments)
         except BaseException:

@@ -6,12 +6,11 @@ import os
 import pathlib
 import shutil
 import statistics
-import sys
-import tempfile
 import time
 from typing import Any
 
 import systems as untyped_systems
+from harness import bench, scratch_directory
 
 systems: Any = untyped_systems
 TARGETS = ("cairn", "cairn-master", "cairn-chunkserver", "cairn-mount", "library_bench")
@@ -102,14 +101,9 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     arguments = parse_arguments()
-    if os.getpid() != 1:  # start again in private namespaces, so that nothing outlives the run
-        if not arguments.bin:
-            systems.run(systems.REPOSITORY / "scripts/build", "release", *TARGETS)
-        namespaces = ("--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
-    arguments.bin = (arguments.bin or systems.REPOSITORY / "build/release/bin").resolve()
-    with tempfile.TemporaryDirectory(prefix="cairn-library-", dir="/var/tmp") as work:
-        measure(pathlib.Path(work), arguments)
+    arguments.bin = bench.begin(arguments.bin, "library_bench")
+    with scratch_directory("/var/tmp") as work:
+        measure(work, arguments)
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ import sys
 import time
 from collections.abc import Iterator
 
+from harness import run
 from systems import ADDRESS
 
 CLIENT_ADDRESS = "10.78.0.1"
@@ -21,10 +22,6 @@ CLIENT_ADDRESS = "10.78.0.1"
 TUNSETIFF, TUNSETOFFLOAD = 0x400454CA, 0x400454D0
 IFF_TUN, IFF_NO_PI, IFF_VNET_HDR = 0x1, 0x1000, 0x4000
 TUN_F_CSUM, TUN_F_TSO4 = 0x1, 0x2
-
-
-def run(*command: str) -> str:
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def open_tun(name: str) -> int:

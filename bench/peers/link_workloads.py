@@ -6,7 +6,6 @@ import contextlib
 import dataclasses
 import json
 import os
-import pathlib
 import random
 import shutil
 import signal
@@ -16,6 +15,7 @@ from collections.abc import Callable
 
 import streams
 from creates import create_files
+from harness import MIB, cpu_seconds, memory_bytes
 from link import Link
 from remote_cairn import PORTS, RemoteCairn
 from remote_gateway import gateway
@@ -27,15 +27,6 @@ ROUND_TRIP_S = 0.001
 SCATTERED_WRITES = 8192
 UNLIMITED = ("bulk", "gateway", "parallel")  # groups that lift the link's limit
 FEW_STREAMS = ((1, "1 stream, unlimited"), (8, "8 streams, unlimited"))
-
-
-def peak_resident_mib(pid: int) -> float:
-    return int(pathlib.Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
-
-
-def cpu_seconds_of(pid: int) -> float:
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 @dataclasses.dataclass
@@ -59,7 +50,7 @@ class LinkWorkloads:
     def remount(self) -> None:
         for pid, name, _ in processes():
             if name in self.system.client:
-                self.peak_mib = max(self.peak_mib, peak_resident_mib(pid))
+                self.peak_mib = max(self.peak_mib, memory_bytes(pid) / MIB)
         self.system.remount()
 
     def stream(self, counts: tuple[tuple[int, str], ...] = ((1, "1 stream"), (32, "32 streams"))) -> None:
@@ -200,12 +191,12 @@ class LinkWorkloads:
         for size, label in ((1 << 30, "1 GiB"), (2 << 40, "2 TiB")):
             with open(self.system.mount_point / f"image of {label}", "wb") as file:
                 file.truncate(size)
-                before = cpu_seconds_of(mount)
+                before = cpu_seconds(mount)
                 for _ in range(SCATTERED_WRITES):
                     os.pwrite(file.fileno(), streams.NOISE[:4096], offsets.randrange(0, size, 4096))
                 os.fsync(file.fileno())
             self.recorder.add(f"mount's CPU per random write, {label} file", "µs",
-                              (cpu_seconds_of(mount) - before) * 1e6 / SCATTERED_WRITES)
+                              (cpu_seconds(mount) - before) * 1e6 / SCATTERED_WRITES)
             settle(self.system)
 
     def relay(self) -> None:

@@ -7,14 +7,13 @@ rounds; the speed and the added time are medians over pairs. Needs root, a C com
 
 import argparse
 import os
-import sys
-import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
 from statistics import median
 
 from creates import create_files
+from harness import bench, scratch_directory
 from systems import run
 from workloads import Inputs
 
@@ -211,14 +210,11 @@ def main() -> None:
     for folder in (arguments.old, arguments.new):
         if not (folder / "cairn").exists():
             parser.error(f"{folder} has no programs")
-    if os.getpid() != 1:  # start again in private namespaces, so that nothing outlives the run
-        namespaces = ("--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
-    run("ip", "link", "set", "lo", "up")
+    bench.begin()
     print("| work | syncs | old | new | speed of the new | added per replaced file |\n|" + " --- |" * 6)
     for sync_ms in arguments.sync_ms:
-        with tempfile.TemporaryDirectory(prefix="cairn-power-safety-", dir="/var/tmp") as work:
-            compare(arguments, Path(work), sync_ms)
+        with scratch_directory("/var/tmp") as work:
+            compare(arguments, work, sync_ms)
 
 
 if __name__ == "__main__":

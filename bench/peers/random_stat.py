@@ -12,13 +12,12 @@ import pathlib
 import random
 import shutil
 import statistics
-import sys
-import tempfile
 import time
 
 import link
 import remote_cairn
 import systems
+from harness import bench, scratch_directory
 
 PER_DIRECTORY = 1000
 FILL_JOBS = 16
@@ -76,7 +75,7 @@ def measure(work: pathlib.Path, arguments: argparse.Namespace) -> None:
     systems.set_up_network()
     wire = link.Link()
     systems.System.on_client = wire.enter  # type: ignore[assignment]
-    cairn = remote_cairn.RemoteCairn(work, programs=arguments.bin or systems.REPOSITORY / "build/release/bin")
+    cairn = remote_cairn.RemoteCairn(work, programs=arguments.bin)
     if arguments.keep:
         cairn.work = arguments.keep
         cairn.work.mkdir(parents=True, exist_ok=True)
@@ -120,14 +119,9 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     arguments = parse_arguments()
-    if os.getpid() != 1:  # start again in private namespaces, so that nothing outlives the run
-        if not arguments.bin:
-            programs = ("cairn", "cairn-master", "cairn-chunkserver", "cairn-mount")
-            systems.run(systems.REPOSITORY / "scripts/build", "release", *programs)
-        namespaces = ("--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
-    with tempfile.TemporaryDirectory(prefix="cairn-stat-", dir="/var/tmp") as work:
-        measure(pathlib.Path(work), arguments)
+    arguments.bin = bench.begin(arguments.bin)
+    with scratch_directory("/var/tmp") as work:
+        measure(work, arguments)
 
 
 if __name__ == "__main__":

@@ -10,11 +10,11 @@ import os
 import pathlib
 import shutil
 import sys
-import tempfile
 import time
 from collections.abc import Callable
 
 import systems
+from harness import bench, scratch_directory
 
 FILE_BYTES = 4096
 
@@ -117,13 +117,11 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     arguments = parse_arguments()
-    if os.getpid() != 1:  # start again in private namespaces, so that nothing outlives the run
-        namespaces = ("--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
+    bench.begin()
     systems.set_up_network()
-    with tempfile.TemporaryDirectory(prefix="cairn-rebalance-", dir="/var/tmp") as work:
-        rebalancing, drain = measure_cairn(pathlib.Path(work), arguments)
-        moosefs = measure_moosefs(pathlib.Path(work), arguments)
+    with scratch_directory("/var/tmp") as work:
+        rebalancing, drain = measure_cairn(work, arguments)
+        moosefs = measure_moosefs(work, arguments)
     if not drain or not moosefs:
         sys.exit("the drain or MooseFS moved nothing, so there is no ratio")
     print(f"Rebalancing is {rebalancing / drain:.2f}× a drain, and {rebalancing / moosefs:.1f}× MooseFS")

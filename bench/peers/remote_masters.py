@@ -2,10 +2,10 @@
 # mypy: allow-untyped-calls
 
 import pathlib
-import urllib.request
 
+from harness import etcd_command, metric_values, new_certificate
 from remote_cairn import RemoteCairn
-from systems import ADDRESS, REPOSITORY, run, wait_for
+from systems import ADDRESS, REPOSITORY, wait_for
 
 MASTERS = ("master", "master2", "master3")
 ETCD_PORTS = (2301, 2302, 2303)
@@ -26,9 +26,7 @@ class RemoteThreeMasters(RemoteCairn):
 
     def start_masters(self) -> None:
         certificate, key = self.work / "etcd.pem", self.work / "etcd.key"
-        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-            "-subj", "/CN=etcd", "-addext", "subjectAltName=IP:127.0.0.1",
-            "-out", certificate, "-keyout", key)
+        new_certificate("etcd", "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key)
         self.start_etcd([f"cert-file={certificate}", f"key-file={key}", f"trusted-ca-file={certificate}"])
         for number, name in enumerate(MASTERS):
             self.spawn_part(name, "cairn-master", [
@@ -43,13 +41,9 @@ class RemoteThreeMasters(RemoteCairn):
         wait_for("two standbys follow", lambda: self.roles().count("standby") == 2)
 
     def start_etcd(self, tls: list[str]) -> None:
-        peers = {port: f"https://127.0.0.1:{port + 10}" for port in ETCD_PORTS}
-        for port, peer in peers.items():
-            own = f"https://127.0.0.1:{port}"
-            self.spawn("etcd", f"--name={port}", f"--data-dir={self.work}/etcd{port}",
-                       f"--listen-client-urls={own}", f"--advertise-client-urls={own}",
-                       f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-                       "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in peers.items()),
+        peers = {str(port): f"https://127.0.0.1:{port + 10}" for port in ETCD_PORTS}
+        for port in peers:
+            self.spawn(*etcd_command(port, self.work / f"etcd{port}", f"https://127.0.0.1:{port}", peers),
                        "--heartbeat-interval=50", "--election-timeout=500", "--pre-vote=true",
                        "--snapshot-count=5000", "--backend-batch-interval=1s", "--enable-grpc-gateway=false",
                        *(side + flag for side in ("--", "--peer-") for flag in tls), log=f"etcd{port}.log")
@@ -58,10 +52,7 @@ class RemoteThreeMasters(RemoteCairn):
         return [master["role"] for master in self.ask("master", "list")["masters"]]
 
     def metrics(self, name: str) -> dict[str, float]:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(f"http://127.0.0.1:{9490 + MASTERS.index(name)}/metrics") as page:
-            lines = [line.rsplit(" ", 1) for line in page.read().decode().splitlines() if line[:1].isalpha()]
-        return {series: float(value) for series, value in lines}
+        return metric_values(f"127.0.0.1:{9490 + MASTERS.index(name)}")
 
     def etcd_requests(self) -> float:
         return sum(self.metrics(name).get("cairn_master_etcd_requests_total", 0) for name in MASTERS)
