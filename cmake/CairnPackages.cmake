@@ -29,7 +29,9 @@ foreach(page cairn:1 cairn-master:8 cairn-chunkserver:8 cairn-mount:8 cairn-s3:8
   install(FILES ${man} DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section} COMPONENT ${component} OPTIONAL)
   install(FILES ${completion} DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions COMPONENT ${component} OPTIONAL)
 endforeach()
-add_custom_target(pages DEPENDS ${pages})
+add_custom_target(pages DEPENDS ${pages}
+  COMMAND env PYTHONDONTWRITEBYTECODE=1 mkdocs build --site-dir ${CMAKE_BINARY_DIR}/pages/html WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+install(DIRECTORY ${CMAKE_BINARY_DIR}/pages/html DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn COMPONENT common OPTIONAL)
 
 set(units ${CMAKE_SOURCE_DIR}/scripts/systemd)
 install(FILES ${units}/cairn-master.service ${units}/cairn-chunkserver.service ${units}/cairn-etcd.service DESTINATION lib/systemd/system COMPONENT server)

@@ -56,7 +56,7 @@ def installed(root):
     """{source: installed path} for /usr/share/doc/cairn. Rules with further options are not counted."""
     rule = (r"^install\((?:FILES|DIRECTORY)\s([^()]*?)\sDESTINATION\s+"
             r"\$\{CMAKE_INSTALL_DATADIR\}(/doc/cairn(?:/\S+)?)\s+COMPONENT common\)")
-    places = {}
+    places = {"mkdocs.yml": "/usr/share/doc/cairn/html/index.html"}
     for names, destination in re.findall(rule, (root / PACKAGING).read_text(), re.M):
         for name in names.split():
             base = os.path.dirname(name) or "."  # as in CMake, "docs/" installs the folder's contents

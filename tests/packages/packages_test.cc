@@ -155,6 +155,7 @@ class PackagesTest : public ::testing::Test {
     Works("for p in cairn cairn-master cairn-chunkserver cairn-mount; do ldd /usr/bin/$p > /tmp/ldd; ! grep 'not found' /tmp/ldd || exit 1; done");
     Works("test -x /sbin/mount.fuse.cairn; test -x /sbin/umount.fuse.cairn; test -s /usr/share/doc/cairn/docs/operations/install.md; test -s /usr/share/doc/cairn-server/examples/alerts.yml");
     Works("test -s /usr/share/doc/cairn/README.md; test -s /usr/share/doc/cairn/docs/operations/upgrades.md");
+    Works("cd /usr/share/doc/cairn/html; test -s operations/install.html; test -s search/index.js; test -s search/lunr.js");
     Works(std::string("for p in ") + kPackages + "; do test -s /usr/share/doc/$p/copyright; done");
     if (In("command -v systemd-analyze").exit_code == 0) {
       Works("told=$(systemd-analyze verify /lib/systemd/system/cairn-*.service 2>&1 | grep -i cairn || true); test -z \"$told\" || { echo \"$told\"; exit 1; }");
