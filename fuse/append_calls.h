@@ -7,6 +7,12 @@
 // The count is missing for hidden threads, and stands still for AIO and io_uring. Such a call is taken to go
 // on for a moment if its latest request ends where the kernel usually splits.
 //
+// The count is `syscw` in /proc/TID/task/TID/io, raised by vfs_write and do_writev. In Linux 6.1 and 6.12, a
+// request that bypasses the page cache ends after 256 pages, and each writev segment takes at least one
+// (fuse_get_user_pages). Such a request of under 256 bytes is therefore the last, and needs no lookup.
+// Through the cache, a request also ends at a partly written page that was not cached, or where copying
+// faults (fuse_fill_write_pages).
+//
 // Thread-safety: any thread.
 #pragma once
 

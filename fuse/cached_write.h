@@ -4,6 +4,9 @@
 // padding. Dropping it once more would not do: a reader keeps it while waiting for the write's last page, and
 // then uses the new size (filemap_get_pages).
 //
+// A recall can drop such a page because the kernel unlocks it before it sends the request
+// (fuse_fill_write_pages). Until that request arrives, the mount cannot know the bytes.
+//
 // Thread-safety: none.
 #pragma once
 

@@ -5,6 +5,9 @@
 // that the request needs. Otherwise only what /proc shows counts. Either way a capability is tied to the
 // inode's owner and group, so it lapses if another mount changes them before the master applies the request.
 //
+// Neither source would do alone. /proc does not show the credentials that overlayfs uses. The kernel's
+// attributes may be outdated, which would let a former owner make the new owner's file set-user-id.
+//
 // Thread-safety: belongs to the thread that serves the request.
 #pragma once
 

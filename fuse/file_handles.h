@@ -5,6 +5,9 @@
 // connects a directory to the root by looking up ".." (fuse_get_parent). Path walks never send these two
 // names.
 //
+// Node ids are the cluster's inode numbers, so handles need no table. A mount of a subdirectory asks the
+// master whether any name of an uncached inode lies inside it, which costs a round trip.
+//
 // Thread-safety: stateless.
 #pragma once
 

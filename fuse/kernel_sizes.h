@@ -1,4 +1,4 @@
-// Keeps the kernel's size of open files true (docs/design/file-size.md).
+// Keeps the kernel's size of open files true (docs/design/mount.md).
 //
 // Many calls use the kernel's size without asking for it, and the kernel silently discards a reply with
 // attributes that races with any other change to the inode. So the mount keeps, for each file, the bounds
@@ -10,6 +10,22 @@
 //   to shrink   SizeProbe::Lower, until the kernel's size is seen to be right
 //
 // No lock is held while waiting, and every wait for the kernel is bounded.
+//
+// What moves the size in Linux 6.1 and 6.12 (fuse_change_attributes and its callers):
+//
+//   reply to getattr or lookup       sets it, unless attr_version rose or a local call is resizing the file
+//   reply to setattr, link, create   sets it, however old the reply is
+//   short read into pages            lowers it, with the exceptions of getattr; always pads with zeros
+//   write reply, store notification  only raises it
+//   open, lock, invalidation         nothing, except for O_TRUNC; an invalidation raises attr_version
+//
+// Growth waits for two kinds of thread. One that has set a size zeroes the rest of that page afterwards
+// (truncate_pagecache). A reader takes its page before the size, so it can combine a dropped page with a new
+// size (filemap_read). For 5 s after growth attributes are not cached, so each read near the end is seen.
+//
+// A read into pages is never answered short of the upper bound: it is repeated if the file has grown, and the
+// size is lowered first if it has shrunk. Lookups and listings hold directory locks and must not wait, so the
+// kernel is made to discard their attributes if they would change an open file's size.
 //
 // Thread-safety: any thread.
 #pragma once

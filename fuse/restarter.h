@@ -2,6 +2,9 @@
 // name() and sends "restart " and perhaps a program. It gets the reason for a refusal, or the successor's
 // answer. The socket also takes the requests of remount.h.
 //
+// The mount's status names the socket as restart_socket. The successor answers in one packet: "ok
+// MILLISECONDS VERSION", a newline and the program's path.
+//
 // Thread-safety: construct and destroy from one thread, while the session serves.
 #pragma once
 

@@ -7,6 +7,8 @@
 // These threads have a descriptor table of their own. Otherwise a killed mount would never end: the thread
 // would wait for its reply while keeping /dev/fuse open.
 //
+// open_by_handle_at would need privilege, and /proc/PID/fd has no entry yet during open.
+//
 // Thread-safety: any thread. Destroy it after the session, whose end releases waiting probes.
 #pragma once
 

@@ -5,6 +5,9 @@
 // 128 KiB of rewriting. Written chunks are examined once the disk has rested, or has stayed busy for long.
 // A pass over the chunk list finds those that an earlier run wrote and did not examine.
 //
+// A window is read and verified without the write lock, and appended as a move record unless it has changed.
+// Checkpoints record how far the log was examined; chunks with relatives are examined again after a start.
+//
 // Thread-safety: NoteWrite and the counters from any thread; the rest from one thread at a time, while no
 // space is reclaimed.
 #pragma once

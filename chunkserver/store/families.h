@@ -2,6 +2,13 @@
 // are in one family and have it at the same number, and only a map record makes them do so. There are no
 // reference counts: who has a block is looked up in the members' extents.
 //
+// - A fork takes its source's extents and writes its map under one hold of the write lock, because nothing
+//   pins them against reclaiming.
+// - Before punching, a segment's families are looked up after the chunks that wrote it. Otherwise a fork in
+//   between would be missed.
+// - Every map repeats the lineage, because earlier maps are reclaimed.
+// - A fork inherits its source's oldest segment, whose loss must mark the fork as damaged too.
+//
 // Thread-safety: any thread. Answers hold for as long as the caller has the write lock.
 #pragma once
 
@@ -37,8 +44,7 @@ class Families {
   Result<bool> MayShareIn(uint32_t segment, ChunkId family) const;
   Result<bool> MayShare(const Side& replica) const;
 
-  // For a record that is about to be applied: by how much the bytes grow, per segment, that the chunk has
-  // in common with others.
+  // Per segment, how many more bytes the chunk will share with others once a record is applied.
   Result<std::map<uint32_t, int64_t>> SharedGrowth(ChunkId chunk, const Side& dropped, const Side& put) const;
   // For a map or an erasure at `at`.
   Status Enroll(const Record& record, ChunkId former_family, LogPosition at, IndexBatch* batch) const;

@@ -1,5 +1,9 @@
 // Applies the records behind the last checkpoint to the index, and opens the log for appending.
 //
+// After a process crash only the last record can be torn, and only by missing or zero trailing pages. Damage
+// to a last record that really ends in a zero page can pass for a tear. An unreadable page loses only its own
+// records. If it ends the log, a new segment records where, and must outlive its predecessor.
+//
 // Thread-safety: one thread, before the store is used.
 #pragma once
 

@@ -1,6 +1,9 @@
 // Decides whether a write, resync or delete fits on the disk, without asking the file system each time. The
 // checks fail with kNoSpace.
 //
+// Deletes and recovery may use the reserve, and then the preallocated SPARE file. Repair of an existing
+// replica may use an eighth of the reserve, or half if a client waits.
+//
 // Thread-safety: any thread, holding the locks that a method names.
 #pragma once
 

@@ -1,5 +1,9 @@
 // Has the members of a target chunk fetch pieces of a copy's source, and collects their replies.
 //
+// If staging fails, the client reads and sends the bytes, as it does for a source whose size changes. If the
+// bytes of a numbered mutation then exist nowhere, it gives up the lease with EIO. Within one file a whole 8
+// MiB step is staged first, because writing changes the source's stamp.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 

@@ -5,6 +5,10 @@
 // at the true end is in the right place either way; one of those per handle is checked, to learn whether its
 // calls must be kept whole. RWF_NOAPPEND shows as an append at an offset that cannot be the kernel's size.
 //
+// FUSE passes neither flag (fuse_write_flags), so the mount reads /proc/TID/syscall, and does so for every
+// write once a handle has used one. If that fails, the write goes to its offset: moving or refusing a pwrite
+// would harm programs that never append. It is refused only on such a handle, or with -o append_guard.
+//
 // Thread-safety: any thread.
 #pragma once
 

@@ -5,6 +5,10 @@
 // operations go on: the call may need a page that a reader has locked, or fault on a mapping of this file.
 // A call that stalls loses the lease. If the end has moved when it resumes, its remainder is refused.
 //
+// The wait is bounded because a page fault can block a call, even on a file that waits for this recall;
+// signals stop a process only between calls. A read whose own lease request is queued behind the recall stops
+// waiting for it, and uses the recalled lease.
+//
 // Thread-safety: any thread; an AppendPiece belongs to the thread that writes.
 #pragma once
 

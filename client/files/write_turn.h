@@ -1,6 +1,9 @@
 // How long a writer may keep a recalled lease while other mounts wait to write the same file. A turn lasts
 // ten times the last hand-over, so hand-overs take a tenth of the time.
 //
+// A writer that appends or locks gets no such turn. The turn is shorter with over ten waiters, and ends at a
+// pause or when the backlog would take 100 ms to flush.
+//
 // Thread-safety: guarded by the file's mu.
 #pragma once
 

@@ -1,6 +1,9 @@
 // Limits the bytes that a client reads twice to a fiftieth of those that it reads. On a full link every read
 // is late, and asking a second replica only makes the others later.
 //
+// A read may be hedged after eight times the usual latency, and at least 100 ms. It needs no budget if the
+// server has been silent for a second, or for that delay while the link is idle or the server is distrusted.
+//
 // Thread-safety: all methods may be called from any thread.
 #pragma once
 

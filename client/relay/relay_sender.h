@@ -8,6 +8,15 @@
 // goes through another member or directly, under the same token. If that fails too, the member is told to
 // stop waiting, and answers its mutation with kNotFound.
 //
+//   no progress for 200 ms (1.6 s after false alarms)      the payload goes through another member
+//   over 250 ms, and eight times as long as other relays   the same
+//   the relay cannot reach one target                      that target gets the payload directly
+//   the relay reaches no target                            it is passed over for 1 to 32 s
+//   no relay is left                                       writes fan out
+//   a payload is damaged, or dropped for lack of memory    that member gets the mutation with its bytes
+//
+// A member that cannot relay, or is two windows (at least 16 MiB) behind, gets a copy of its own.
+//
 // Thread-safety: all methods may be called from any thread, with file locks held. Own it by a shared_ptr.
 #pragma once
 

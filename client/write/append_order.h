@@ -5,6 +5,14 @@
 // several chunks is first declared to the master, whose recovery removes it if its last part is missing
 // (master/state/chunks/spanning_appends.h).
 //
+// The first rule prevents zeros in the middle of the file. All chunks of a declared append are opened before
+// any part is sent. No later write is acknowledged while it is incomplete, since recovery would remove that
+// write too. A truncation withdraws the declarations that it cuts. If the master is unreachable or refuses
+// the declaration, the append is sent without it.
+//
+// This costs a round trip to the chunkservers per chunk, and at most one to the master, which slows an
+// appending stream if chunks are far smaller than the default.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 

@@ -1,6 +1,10 @@
 // Bounds what a file keeps for members that lag behind the quorum: first by holding new mutations back for a
 // limited time, then by leaving those members out.
 //
+// By default a file keeps 64 MiB and all files about 96 MiB; both follow the machine's memory and cores.
+// Holding back starts at half of the file's limit, or at a second of lag on a slow link, and lets a healthy
+// member catch up.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 
@@ -30,9 +34,8 @@ class LaggardPacer {
   // If the file or the client keeps too much for slow members, those that hold the oldest bytes are left out
   // of their chunks.
   void DropLaggards() CAIRN_REQUIRES(FileRole::kLock);
-  // A server that is known to be slow has as much on its way as it may, from all files of the client
-  // together: it is left out of this chunk now, because it would be later anyway, when it has taken the
-  // memory and its link has carried the bytes in vain.
+  // Drops a server from this chunk if it is known to be slow and has its limit of bytes in flight, over all
+  // files. It would be dropped later anyway, after wasting memory and bandwidth.
   void LeaveOutSlow(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
   // Brackets a wait for the quorum.
   void BeginFlush() CAIRN_REQUIRES(FileRole::kLock) { ++flushes_; }

@@ -1,6 +1,10 @@
 // Watches the members of open chunks: gives up those that are disconnected or silent, reports them to the
 // master, and obtains a new configuration when fewer than W are left.
 //
+// A broken connection gets 1 s to reconnect and resend. If the quorum depends on a silent member, it is
+// dropped after a third of the write timeout, at most 3.3 s, which leaves time for a new configuration.
+// Reports are repeated every 2 s, since the master may restart.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 

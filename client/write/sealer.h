@@ -4,6 +4,9 @@
 // announced again before its next write, and the master, which is told of the seal first, opens it in a fresh
 // epoch.
 //
+// Members beyond W get 200 ms to confirm, so that healthy replicas need no repair. One that is still
+// receiving gets up to 10 s, or 1 s if a caller waits. One that misses this is not awaited for the next 5 s.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 
@@ -55,10 +58,10 @@ class Sealer {
   bool MemberIsCatchingUp(const ChunkState& chunk) const CAIRN_REQUIRES(FileRole::kLock);
   // Closes an idle chunk that W members have sealed, once the others have had their time.
   void FinishIfOverdue(ChunkState& chunk) CAIRN_REQUIRES(FileRole::kLock);
-  // Is all that was written on a quorum, and sealed there? With `settled` also at everybody else from whom an
-  // answer is expected soon.
+  // Whether all writes are confirmed and sealed by a quorum. With `settled`, also by every other replica that
+  // is expected to answer soon.
   bool AllSealed(bool settled) const CAIRN_REQUIRES(FileRole::kLock);
-  // The master will count what the seal says.
+  // Accounts for the space that the master will charge for this seal.
   void NoteSealed(ChunkState& chunk, SealedChunk* seal) CAIRN_REQUIRES(FileRole::kLock);
 
  private:

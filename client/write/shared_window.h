@@ -8,6 +8,9 @@
 // A file may always have one mutation in flight and never waits for another file, so one whose servers are
 // down cannot block the rest.
 //
+// A file's share is 64 KiB to 8 MiB by default, and at least 2 MiB during a recall. All files together buffer
+// about a second of data, and each may always buffer one slot.
+//
 // Thread-safety: RecentBytes has none. SharedWindow may be called from any thread, with any lock held.
 #pragma once
 

@@ -4,6 +4,15 @@
 // Consecutive appends form a run, which is logged at once as one mutation per chunk. Only its last append can
 // span chunks.
 //
+// A replica applies a mutation entirely or not at all, so a run ends only between system calls:
+// - A long call is one mutation even on a slow link. Its rest may exceed the buffer limit, because making
+//   room could send its first part.
+// - The idle timer and another thread's close wait up to 3 s for a call to end, and close leaves later calls
+//   buffered. fsync takes the inode's lock, so it never overlaps a call.
+// - A request with O_SYNC or O_DIRECT cannot wait for the next one: if that fails, the kernel reports the
+//   first as written.
+// Each mutation of a stream repeats the previous partial block, so that chunkservers need not read it.
+//
 // Thread-safety: guarded by the file lock (client/io/monitor.h).
 #pragma once
 
@@ -69,7 +78,7 @@ class WriteBuffer {
   uint64_t bytes_per_second() const CAIRN_REQUIRES(FileRole::kLock) { return bytes_per_second_; }
   uint64_t last_number() const CAIRN_REQUIRES(FileRole::kLock) { return next_number_ - 1; }
   uint64_t last_truncation_number() const CAIRN_REQUIRES(FileRole::kLock) { return last_truncation_number_; }
-  // Of the last part of the latest append over several chunks.
+  // The mutation number of the last part of the latest append that spans chunks.
   uint64_t last_span_number() const CAIRN_REQUIRES(FileRole::kLock) { return last_span_number_; }
 
  private:

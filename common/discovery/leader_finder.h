@@ -7,6 +7,11 @@
 // a master that says it leads. Each address has its own thread, so a frozen master or a slow name lookup
 // delays no other probe, and an owner that is blocked in a send is still freed.
 //
+// Probing starts after 1 s of silence (1.5 s for a chunkserver), every 50 ms, and slows to 0.5 s after 10 s.
+// A probe also waits ten times as long as the last one took, up to 0.5 s, so that TLS handshakes do not swamp
+// a busy master. A single master with one address is probed only after a greeting has failed. A lower epoch
+// is refused before the greeting's status is read, so a replaced leader cannot end a session.
+//
 // Thread-safety: one thread makes the calls shown above; the other methods may be called from any thread.
 #pragma once
 

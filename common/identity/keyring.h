@@ -4,6 +4,18 @@
 //
 //   Open -> ForMaster -> greeting -> Told -> ... -> Told -> ForMaster -> ...
 //
+// Before it dials a master, it takes the first of:
+//
+//   1. the directory named by --identity or CAIRN_IDENTITY;
+//   2. a stored identity for the cluster or a master's address; administration prefers a local admin;
+//   3. a stored identity for the cluster that the master names in a plaintext probe;
+//   4. a certificate from the master's local socket, kept in memory, if that address is this machine's;
+//   5. plaintext, unless security is or was enforced.
+//
+// A certificate is renewed at half its life, or when a master refuses it. The key stays, so a read-only
+// directory costs one renewal per start. While the cluster switches, a peer without an identity looks for one
+// every second. A new join into the same directory takes effect once the former identity is refused.
+//
 // Thread-safety: any thread. No lock is held while a master or a disk is waited for.
 #pragma once
 

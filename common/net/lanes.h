@@ -6,6 +6,14 @@
 // Nothing depends on a lane: a request whose lane breaks or stalls is repeated on the ordered
 // connection, which then serves that server alone for a while.
 //
+// Lanes start at 32 MiB/s, and grow to about one per 16 MiB/s. They carry reads of sealed chunks from 32 KiB,
+// relayed payloads, and other payloads from 256 KiB. Those travel as relayed payloads without targets, so
+// servers need no new message. A server without room drops a payload that overtakes its kExpect; an empty
+// kPush, sent only after the payload's reply, then ends the wait, and the mutation is resent with its bytes.
+//
+// Servers recognize lanes by kLaneNameSuffix and refuse too many, so lanes never displace ordered
+// connections. All connections to a server share one count of outstanding bytes and one record of progress.
+//
 // Thread-safety: all methods may be called from any thread, but Stop not from a lane. Own it by a shared_ptr.
 #pragma once
 

@@ -9,6 +9,9 @@
 // Transfers from a frozen server must not keep other readers out. When nothing in flight has advanced for
 // kIdleNanos, the link is not the bottleneck, and those transfers stop counting.
 //
+// The window is 1 to 64 MiB, plus one request. Reads of up to 64 KiB bypass it, and so do those that a recall
+// waits for.
+//
 // Thread-safety: all methods may be called from any thread. Slots may outlive the window.
 #pragma once
 

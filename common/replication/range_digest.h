@@ -1,5 +1,5 @@
 // The digest by which a master and a chunkserver find out whether they agree on the replicas in a range of
-// chunk ids (docs/design/replica-reports.md). It is the SHA-256 of, for each replica in order of chunk id:
+// chunk ids (docs/design/placement.md). It is the SHA-256 of, for each replica in order of chunk id:
 //
 //   chunk:8 accepted epoch:8 accepted seq:8 flags:8      big-endian; flag 1: tombstone, flag 2: corrupt
 //

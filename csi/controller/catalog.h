@@ -1,5 +1,11 @@
 // The claims and snapshots, as directories of the cluster. The driver keeps no other state.
 //
+// Below /VOLUME/csi:
+//
+//   claims/NAME, snapshots/NAME   quota, policy, and the request as JSON in user.csi; out of pods' reach
+//   .../NAME/data                 the files; made last, so a repeated call resumes an item without it
+//   deleted/NAME.UUID             renamed there at once, and erased in the background
+//
 // Thread-safety: any thread.
 #pragma once
 

@@ -1,5 +1,12 @@
 // A cut is a snapshot of a whole volume, which lasts while one directory is cloned from it.
 //
+// Cairn's snapshots are limited in number, so a claim's snapshot is such a clone. The cut is named after the
+// target's inode and stays until the target is ready or gone, so a killed clone restarts at the same instant.
+//
+// An unfinished item whose id Kubernetes never got is removed after a final error, or when nobody has asked
+// for it in an hour. A snapshot whose id Kubernetes has cannot start over at another instant. It is marked as
+// given up an hour after its first final error, which frees its cut.
+//
 // Thread-safety: any thread.
 #pragma once
 

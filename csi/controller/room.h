@@ -1,6 +1,12 @@
 // Admits a clone only if it fits the quotas above it. One that does not would fill them before it fails, and
 // make the writes of other claims fail, each time that Kubernetes repeats it.
 //
+// The source's totals are stored with the request. Before the cut and each attempt they are compared with the
+// room that running clones leave, at a cost that is independent of the number of files. A source with hard
+// links has no exact totals, so its quota's usage or its own stored totals stand in; with neither it is
+// cloned unchecked. The refusal is FAILED_PRECONDITION, because the snapshotter takes the specification's
+// RESOURCE_EXHAUSTED for a snapshot that may still be in progress.
+//
 // Thread-safety: any thread.
 #pragma once
 

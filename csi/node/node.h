@@ -1,5 +1,8 @@
 // CSI's Node service. It only binds, so pods do not notice its end.
 //
+// The mount, whose end would break pods, is a separate part (mount_keeper.h) that hardly ever has to end.
+// This service has no session, so it reads a claim's usage from user.cairn.quota, or else from statfs.
+//
 // Thread-safety: any thread.
 #pragma once
 

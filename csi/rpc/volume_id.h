@@ -1,7 +1,9 @@
-// The ids that Kubernetes keeps (docs/design/csi.md):
+// The ids that Kubernetes keeps:
 //
 //   VOLUME:NAME:INODE   /VOLUME/csi/claims/NAME, or /VOLUME/csi/snapshots/NAME
 //   /PATH               a static volume
+//
+// INODE is in hex. It keeps a late call from reaching a new claim of the same name.
 //
 // Thread-safety: pure functions.
 #pragma once

@@ -7,6 +7,11 @@
 //      that a snapshot restore took back do not count.
 //   3. The configuration procedure fences the fork and completes its replicas.
 //
+// A single replica may be stale or left over, hence the quorum. A fork that was taken back would mix two
+// versions of the file; chunkservers keep those ranges of ids. A fork that was never written replaces nothing
+// newer, since it may have failed and its source been written afterwards. A restore forgets the forks that
+// were unfinished in the backup, because on record they would be erased.
+//
 // Thread-safety: core thread only.
 #pragma once
 

@@ -1,6 +1,10 @@
 // What the console asks its master about security. The master's AdminGate judges every call; the console only
 // says on whose behalf it calls.
 //
+// The console itself guards against other sites: the Host check stops DNS rebinding, the Origin and
+// Sec-Fetch-Site checks stop forged requests, and a content security policy forbids foreign and inline
+// scripts. A body needs one plain Content-Length, and common/http keeps slow peers from holding all threads.
+//
 // Thread-safety: values; the functions may be called from any thread.
 #pragma once
 

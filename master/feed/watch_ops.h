@@ -1,5 +1,8 @@
 // A watcher's two requests.
 //
+// A read examines at most 512 entries or 256 KiB, and waits up to 0.5 s for a match. It is woken 5 ms after a
+// change, which batches both replies and log syncs.
+//
 // Thread-safety: core thread only.
 #pragma once
 

@@ -1,11 +1,20 @@
 // Compares a chunkserver's replicas with the records, range by range, in place of a full report
-// (docs/design/replica-reports.md).
+// (docs/design/placement.md).
 //
 //   master: "after chunk A through B, without C, I expect digest D"      the next 256 chunks on record
 //   server: "it matches, and here is C"   or   "here is all that I have in that range"
 //
 // This class only narrows down what has to be looked at; its owner judges the replicas. Each server has one
 // range in flight, and all of them together take a fifth of the core thread's time at most.
+//
+// The ranges leave no gaps, and the last has no upper bound. A chunk is left out of the digest and listed by
+// itself if it is open, damaged or being deleted, or if the server is not known to have its seal. Chunks
+// created since the registration are skipped. A server that refuses a range, as with a hung disk, is asked
+// again every second, and delays neither the status nor the list of losses.
+//
+// Repair and moves wait about a second for a comparison, and then trust the records for the rest. If a chunk
+// seems to have no copy left, every server that is still being compared is asked about it at once. A replica
+// that seems missing or old is queried again before repair, since the chunk may have changed.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -68,7 +77,7 @@ class RangeComparison {
   void Tick();
 
   bool Running(ServerId server) const { return passes_.contains(server); }
-  // About how many replicas a running comparison has behind it.
+  // About how many replicas a running comparison has covered.
   uint64_t Compared(ServerId server) const { return passes_.at(server).ranges * kRangeChunks; }
   // A server is in use although its comparison is not complete, and that comparison advances.
   bool InBackground() const;

@@ -1,6 +1,20 @@
 // Decides what a master does with its store, given what etcd holds. A store that may hold the only copy of a
 // change is never replaced.
 //
+//   store                                  etcd                              the master
+//   not of the cluster in cluster-key.id   empty                             waits
+//   empty, or a single master's            empty                             marks its store, founds the log
+//   a single master's                      closed by leaving or recovery     founds a new log (*)
+//   empty, or replicated                   closed                            waits
+//   empty                                  a log                             seeds
+//   of this log                            has the next batch                follows
+//   of this log                            has trimmed the next batch        seeds
+//   of the preceding log, within its end   a log                             seeds
+//   replicated                             empty, behind, other checksums    refuses
+//   any other                              a log                             refuses
+//
+// (*) It waits instead if it left its log at another position than the store that was chosen last.
+//
 // Thread-safety: pure functions.
 #pragma once
 

@@ -1,6 +1,9 @@
 // Writes this master's member record. The record is also the lock on its name and address: they are taken
 // from another process only when that one is known to be gone.
 //
+// That is after a clean stop, after 3 s without a change, or on a restart with the same machine and address.
+// A newcomer exits if the record keeps changing, or if it advertises the address of a running master.
+//
 // Thread-safety: Sync, Publish and durable from one thread at a time; the rest from any thread.
 #pragma once
 

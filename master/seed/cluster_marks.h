@@ -1,6 +1,10 @@
 // The files cluster-key.id, which name the cluster that a master belongs to even while it has no store
 // (docs/design/masters.md). A key alone proves nothing: it may have been provided for a new cluster.
 //
+// `cairn join` writes one beside the key. A master with metadata writes one into its data directory and, if
+// `cairn machine` set it up, into /var/lib/cairn, where it outlasts an emptied directory. An unreadable file
+// counts too. A mark never keeps a master from serving its store alone, or from following a log.
+//
 // Thread-safety: any thread reads; one writes.
 #pragma once
 

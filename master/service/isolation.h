@@ -3,6 +3,9 @@
 // a standby for the leader. The first alone also holds when all chunkservers are off. A handover would do
 // harm then, because a new leader serves nobody until a chunkserver has confirmed its metadata.
 //
+// The leader hands over after 3 s. Each handover that does not help doubles that wait, up to 192 s. Without
+// TLS, any peer's probe counts as a chunkserver's.
+//
 // Thread-safety: neither class is thread-safe.
 #pragma once
 

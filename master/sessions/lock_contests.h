@@ -8,6 +8,9 @@
 //   index = contests.Record(request);          // if Watched; decide the request once `index` is durable
 //   contests.Contested(claim, since)           // the session returns
 //
+// Each new range costs a log sync. After 64 ranges or 256 requests the whole file counts as contested, and
+// after the 256 its locks can be delegated again.
+//
 // Thread-safety: core thread only.
 #pragma once
 

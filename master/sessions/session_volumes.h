@@ -1,6 +1,10 @@
 // Records in which volumes each session has had a lease or a lock, so that a new master's grace period holds
 // up only the volumes that missing sessions used. Every session counts as a user of the root volume.
 //
+// The first lease or lock in a volume waits for that entry. A session counts as a user of all volumes if it
+// has used over 64, was opened below feature level 7, or has lived through a loss of the log's end or a
+// restore.
+//
 // Thread-safety: core thread only.
 #pragma once
 

@@ -5,6 +5,9 @@
 //
 // Pages are handed out in turn, so a number that outlives its snapshot is stale and names no other file.
 //
+// A page recurs after two billion others, and a metadata restore skips ahead. Mounts show only a page's low
+// 19 bits in st_ino, so the master skips pages that equal an existing one in those.
+//
 // Thread-safety: as the reader or transaction given.
 #pragma once
 
