@@ -89,6 +89,11 @@ class LintTest(unittest.TestCase):
                  "src/moved.cc": UNTIDY % " Moved"}
         self.expect(lint(files, ["src/old.h", "before/moved.cc"]), 0, "3 files checked")
 
+    def test_a_clash_between_units_is_no_finding_and_hides_none(self) -> None:
+        files = {"src/built.cc": "", "src/also_built.cc": "", "unbuilt/a.cc": "enum { kSame };\n",
+                 "unbuilt/b.cc": "enum { kSame };\n", "unbuilt/c.cc": "constexpr int kUnused = 1;\n"}
+        self.expect(lint(files, []), 1, r"(?s)units alone.*unbuilt/c.cc:1:.*unused-const.* 1 findings")
+
     def test_a_new_file_with_the_name_of_an_old_one_is_checked(self) -> None:
         self.expect(lint({"old/a.sh": "ls $1\n", "new/a.sh": "ls $1\n"}, ["old/a.sh"]), 1, "new/a.sh:1")
 
