@@ -5,11 +5,12 @@ set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,u
 # Most of a compilation is its headers, so the sources of a target are compiled in batches (docs/development/building.md).
 # Names in unnamed namespaces must therefore differ within a target.
 option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 52 CACHE STRING "Sources per batch; fewer make rebuilds faster and first builds slower")
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 68 CACHE STRING "Sources per batch; fewer make rebuilds faster and first builds slower")
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 add_compile_options(-fno-semantic-interposition)  # position-independent code may still inline its own functions
 add_compile_options(-fPIC)  # also in programs, so that they can share precompiled headers with libraries
+add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)  # g++ collects no garbage below 1 GiB
 
 add_library(cairn_flags INTERFACE)
 target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/generated)

@@ -44,10 +44,13 @@ endfunction()
 function(cairn_prefer_hot_code name libraries)
   foreach(library ${libraries})
     get_target_property(kind ${library} CAIRN_CODE_KIND)
-    if(kind STREQUAL hot OR library STREQUAL cairn_proto)
+    if(kind STREQUAL hot)
       target_link_options(${name} PRIVATE $<TARGET_FILE:${library}>)
     endif()
   endforeach()
+  if(cairn_proto IN_LIST libraries)  # last, because it ends with cold objects
+    target_link_options(${name} PRIVATE $<TARGET_FILE:cairn_proto>)
+  endif()
 endfunction()
 
 # Only libraries' headers and generated ones, so that editing a source never rebuilds everything.

@@ -1,8 +1,7 @@
-set(cairn_protos types session cluster rebalance recovery admin log state masters replicated_log etcd
-                 identity security volumes quota snapshots snapshot_ops mirrors staging transactions feed compare objects handover cold
-                 activity settings machines)
-set(generated)
-foreach(name ${cairn_protos})
+set(hot_protos types session cluster rebalance log state replicated_log etcd identity security volumes quota snapshots
+               snapshot_ops mirrors staging transactions feed compare objects handover cold activity settings)
+set(cold_protos admin machines masters recovery)
+foreach(name ${hot_protos} ${cold_protos})
   set(base ${CMAKE_BINARY_DIR}/generated/proto/cairn/${name})
   add_custom_command(
     OUTPUT ${base}.pb.cc ${base}.pb.h ${base}.grpc.pb.cc ${base}.grpc.pb.h
@@ -15,6 +14,9 @@ foreach(name ${cairn_protos})
             ${CMAKE_SOURCE_DIR}/proto/cairn/rebalance.proto ${CMAKE_SOURCE_DIR}/proto/cairn/recovery.proto
             ${CMAKE_SOURCE_DIR}/proto/cairn/${name}.proto)
   list(APPEND pb_sources ${base}.pb.cc)
+  if(name IN_LIST cold_protos AND CAIRN_MOLD)
+    set_source_files_properties(${base}.pb.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
+  endif()
 endforeach()
 
 # Only the master speaks to etcd, so these messages stay out of the other programs.
