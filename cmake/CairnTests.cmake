@@ -1,4 +1,5 @@
 # The functions that declare tests (docs/development/testing.md).
+include(${CMAKE_SOURCE_DIR}/tests/schedule/guarantees.cmake)
 
 # cairn_test_library(NAME SOURCES a.cc ... DEPS lib ...): fakes and fixtures that several tests share.
 function(cairn_test_library name)
@@ -40,8 +41,39 @@ function(cairn_add_test name)
   if(NOT ARG_TIMEOUT)
     set(ARG_TIMEOUT 300)
   endif()
+  if(cluster IN_LIST ARG_LABELS AND NOT name IN_LIST CAIRN_GUARANTEE_TESTS)
+    list(APPEND ARG_LABELS extra)
+  endif()
   add_test(NAME ${name} COMMAND ${ARG_COMMAND})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${ARG_TIMEOUT} LABELS "${ARG_LABELS}")
+endfunction()
+
+# Makes the test a link to the program. Called by that name, the program runs only the cases of the given sources.
+function(cairn_link_test test program)
+  set(link ${CMAKE_BINARY_DIR}/tests/${test})
+  add_custom_command(OUTPUT ${link} COMMAND ln -sf ${program} ${link} VERBATIM)
+  add_custom_target(${test} ALL DEPENDS ${link})
+  add_dependencies(${test} ${program})
+  foreach(source ${ARGN})
+    file(RELATIVE_PATH source ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/${source})
+    set_property(TARGET cairn_family_main APPEND_STRING PROPERTY CAIRN_TEST_FILES "${source} ${test} ")
+  endforeach()
+endfunction()
+
+# cairn_compile_together(PROGRAM TEST ...): these cairn_tests, which are declared later, become links to one program,
+# so that their headers are compiled once. They are SCOPED, and the names of their suites must differ.
+function(cairn_compile_together program)
+  foreach(test ${ARGN})
+    set(program_of_${test} ${program} PARENT_SCOPE)
+  endforeach()
+  cmake_language(EVAL CODE "cmake_language(DEFER CALL cairn_shared_program ${program})")
+endfunction()
+
+function(cairn_shared_program program)
+  get_property(sources GLOBAL PROPERTY ${program}_SOURCES)
+  get_property(deps GLOBAL PROPERTY ${program}_DEPS)
+  cairn_scope_sources(sources)
+  cairn_gtest_program(${program} SOURCES ${sources} DEPS ${deps} cairn_family_main)
 endfunction()
 
 # cairn_test(NAME [SCOPED] SOURCES a.cc ... DEPS lib ... [TIMEOUT seconds] [LABELS label ...])
@@ -49,11 +81,19 @@ endfunction()
 # SCOPED: its *_test.cc files may use the same names for different things.
 function(cairn_test name)
   cmake_parse_arguments(ARG "SCOPED" "TIMEOUT" "SOURCES;DEPS;LABELS" ${ARGN})
-  if(ARG_SCOPED)
-    cairn_scope_sources(ARG_SOURCES)
+  set(program "${program_of_${name}}")
+  if(program)
+    cairn_link_test(${name} ${program} ${ARG_SOURCES})
+    list(TRANSFORM ARG_SOURCES PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
+    set_property(GLOBAL APPEND PROPERTY ${program}_SOURCES ${ARG_SOURCES})
+    set_property(GLOBAL APPEND PROPERTY ${program}_DEPS ${ARG_DEPS})
+  else()
+    if(ARG_SCOPED)
+      cairn_scope_sources(ARG_SOURCES)
+    endif()
+    cairn_gtest_program(${name} SOURCES ${ARG_SOURCES} DEPS ${ARG_DEPS} GTest::gtest_main)
   endif()
-  cairn_gtest_program(${name} SOURCES ${ARG_SOURCES} DEPS ${ARG_DEPS} GTest::gtest_main)
-  cairn_add_test(${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated $<TARGET_FILE:${name}>
+  cairn_add_test(${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated ${CMAKE_BINARY_DIR}/tests/${name}
                  TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS})
 endfunction()
 
@@ -67,11 +107,10 @@ function(cairn_test_family family)
   cairn_gtest_program(${family}_tests SOURCES ${sources} DEPS ${ARG_DEPS} cairn_family_main)
   foreach(name ${ARG_NAMES})
     set(test ${family}_${name}_test)
-    set(link ${CMAKE_BINARY_DIR}/tests/${test})
-    add_custom_command(OUTPUT ${link} COMMAND ln -sf ${family}_tests ${link} VERBATIM)
-    add_custom_target(${test} ALL DEPENDS ${link})
-    add_dependencies(${test} ${family}_tests cairn cairn-master cairn-chunkserver cairn-mount)
-    cairn_add_test(${test} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated ${link} TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS})
+    cairn_link_test(${test} ${family}_tests ${name}_test.cc)
+    add_dependencies(${test} cairn cairn-master cairn-chunkserver cairn-mount)
+    cairn_add_test(${test} COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated ${CMAKE_BINARY_DIR}/tests/${test}
+                   TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS})
   endforeach()
 endfunction()
 
@@ -79,6 +118,19 @@ endfunction()
 function(cairn_pytest name file)
   cairn_add_test(${name} ${ARGN}
     COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
+endfunction()
+
+# cairn_python_test(NAME file_test.py [ARGS word ...] [TIMEOUT seconds] [LABELS label ...])
+# A program that uses tests/harness. Without ARGS, its argument is the directory of Cairn's programs.
+function(cairn_python_test name file)
+  cmake_parse_arguments(ARG "" "TIMEOUT" "ARGS;LABELS" ${ARGN})
+  if(NOT ARG_ARGS)
+    set(ARG_ARGS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  endif()
+  get_filename_component(file ${file} ABSOLUTE)
+  cairn_add_test(${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/with-harness ${file} ${ARG_ARGS}
+                 TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS})
+  set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77)
 endfunction()
 
 # A library from NAME.cc that a test preloads into a server. scripts/test-programs builds all of them with the servers.

@@ -5,6 +5,7 @@ cairn_test(master_cores_test SCOPED
   DEPS cairn_master_cores)
 cairn_test(master_core_test
   SOURCES disk_adoption_test.cc core_admin_test.cc core_audit_test.cc core_failures_test.cc core_files_test.cc core_limits_test.cc core_next_members_test.cc core_pauses_test.cc core_races_test.cc core_restarts_test.cc core_rebalance_scope_test.cc core_replicas_test.cc core_storm_test.cc core_take_back_test.cc core_topology_test.cc delete_ahead_test.cc forgotten_writes_test.cc hmac_test.cc leader_test.cc log_tail_test.cc core_repair_test.cc simulator_findings_test.cc write_in_flight_test.cc
+          feature_level_test.cc range_comparison_test.cc
   DEPS cairn_master_fakes cairn_master_core)
 # The files of these are watched at fsync: a program of its own.
 cairn_test(master_power_test
@@ -16,7 +17,6 @@ cairn_test(master_grpc_test
 cairn_test(master_fuzz_test
   SOURCES core_fuzz_test.cc
   DEPS cairn_master_fakes cairn_master_core)
-target_sources(master_core_test PRIVATE feature_level_test.cc range_comparison_test.cc)
 cairn_test(master_courtesy_test
   SOURCES compare_requests_test.cc courtesy_test.cc feed_model_test.cc feed_requests_test.cc large_cluster_test.cc queues_test.cc request_traits_test.cc transaction_test.cc volumes_test.cc
   DEPS cairn_master_fakes cairn_master_core)

@@ -12,7 +12,7 @@ add_dependencies(posix_test cairn cairn-master cairn-chunkserver cairn-mount)
 add_test(NAME posix_local_test COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated $<TARGET_FILE:posix_test> --local)
 add_test(NAME posix_cairn_test COMMAND ${CMAKE_SOURCE_DIR}/tests/isolated $<TARGET_FILE:posix_test> --cairn)
 set_tests_properties(posix_local_test PROPERTIES TIMEOUT 300 LABELS posix)
-set_tests_properties(posix_cairn_test PROPERTIES TIMEOUT 600 LABELS "posix;cluster;fuse" SKIP_RETURN_CODE 77)
+set_tests_properties(posix_cairn_test PROPERTIES TIMEOUT 600 LABELS "posix;cluster;extra;fuse" SKIP_RETURN_CODE 77)
 
 cairn_test(posix_model_test SOURCES model_test.cc DEPS cairn_cluster_harness TIMEOUT 400 LABELS "posix;cluster;fuse")
 add_dependencies(posix_model_test cairn cairn-master cairn-chunkserver cairn-mount)

@@ -1,6 +1,9 @@
-# When each test runs. A test that is named neither here nor in times.txt runs by default and in `scripts/test quick`.
+# When each test runs. guarantees.cmake chooses the cluster tests of plain `scripts/test`.
 
-# variations(OF TEST ...): these run only in `scripts/test full`, since the test OF covers their feature by default.
+# These have no cluster, but need more packages than plain `scripts/test` installs.
+set_tests_properties(docs_site_test lint_test PROPERTIES LABELS extra)
+
+# variations(OF TEST ...): these run only in `scripts/test full`, since the test OF covers their feature in CI.
 function(variations of)
   set_tests_properties(${ARGN} PROPERTIES LABELS full)
 endfunction()
@@ -24,7 +27,7 @@ variations(snapshots_mirror_test snapshots_disaster_test)
 variations(snapshots_model_test snapshots_shared_chunks_test)
 
 # The longest tests start first. scripts/test-report --record updates their times, in seconds.
-# `quick` takes the shortest ones that fit its budget, which six tests at a time use up in about three minutes.
+# `quick` takes the shortest ones that fit its budget.
 set(quick_budget_seconds 1000)
 file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/times.txt rows)
 list(TRANSFORM rows REPLACE "(.+) (.+)" "\\2 \\1")
@@ -46,6 +49,9 @@ set_tests_properties(
 
 # A browser, or a site with its own etcd, needs the processor time of several tests.
 set_tests_properties(cluster_console_test site_etcd_test site_hosts_test site_network_test PROPERTIES PROCESSORS 2)
+
+# With an equal share of the processors, it would end long after the other tests, beside idle cores.
+set_tests_properties(service_sim_test PROPERTIES PROCESSORS 3)
 
 # These mainly print figures. laggards_test.cc and copy_pace_test.cc check the same mechanisms by default.
 set_tests_properties(cluster_repair_pace_test cluster_slow_server_test PROPERTIES LABELS long)
@@ -73,7 +79,7 @@ sample(rsync_test CAIRN_RSYNC_SEEDS 4)
 sample(masters_tails_test CAIRN_FAILOVERS 4)
 sample(s3_mounts_test CAIRN_MODEL_RUNS 1)
 sample(service_sim_test GTEST_FILTER
-  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:*.ASyncFails*:*.APowerCut*:*.TimesOutlast*:ServiceRegistry.*)
+  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:*.ASyncFails*:*.APowerCut*:*.TimesOutlast*:*.LocksTheFeed*:ServiceRegistry.*)
 sample(snapshots_model_test CAIRN_MODEL_RUNS 4)
 sample(store_accident_test GTEST_FILTER -*/xfs:*/btrfs)
 sample_cases(cold_losses_test "two_destroyed or a_delete or rotten")

@@ -1,4 +1,4 @@
-"""scripts/test long, over stand-ins for the scripts that its stages call."""
+"""scripts/test long and .ci/run, over stand-ins for the scripts that they call."""
 
 import re
 import shutil
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster import attempt
+from harness import attempt
 
 
 @pytest.fixture
@@ -32,3 +32,12 @@ def test_a_misspelling_runs_nothing(script: Path, arguments: str) -> None:
     result = attempt(script, *arguments.split())
     assert (result.returncode, result.stdout) == (2, "")
     assert arguments.split()[-1] in result.stderr
+
+
+@pytest.mark.parametrize("failing, exit_code", [("", 1), ("extra", 1), ("none", 0)])
+def test_ci_runs_both_parts_whichever_fails(script: Path, failing: str, exit_code: int) -> None:
+    script.write_text(f'#!/bin/sh\necho "ran $1"\n[ "$1" != "{failing}" ]\n')
+    ci = shutil.copytree(Path(__file__).resolve().parents[2] / ".ci", script.parents[1] / ".ci")
+    result = attempt(ci / "run")
+    assert result.returncode == exit_code
+    assert re.fullmatch(r"ran \nran extra\n.ci/run took .* CPU minutes\n", result.stdout)

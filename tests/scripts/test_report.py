@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster import attempt, run
+from harness import attempt, run
 
 ROOT = Path(__file__).resolve().parents[2]
 GTEST = """[ RUN      ] A.Good

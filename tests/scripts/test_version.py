@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster import run
+from harness import run
 
 ROOT = Path(__file__).resolve().parents[2]
 

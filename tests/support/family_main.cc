@@ -1,15 +1,28 @@
-// The main function of a cairn_test_family. Called as FAMILY_NAME_test, it runs the cases of NAME_test.cc.
+// The main function of a program that several tests are links to. It runs the cases of the link's sources.
 #include <gtest/gtest.h>
 
 #include <cerrno>
 #include <iostream>
+#include <sstream>
 #include <string>
 #include <string_view>
+
+namespace {
+
+// Empty if no test lists the source.
+std::string TestOfSource(std::string_view path) {
+  std::istringstream table(CAIRN_TEST_FILES);
+  for (std::string source, test; table >> source >> test;) {
+    if (path.ends_with(source)) return test;
+  }
+  return "";
+}
+
+}  // namespace
 
 int main(int argc, char** argv) {
   testing::InitGoogleTest(&argc, argv);
   const std::string program = program_invocation_short_name;
-  const std::string file = program.substr(program.find('_') + 1) + ".cc";
 
   // Excluding the other files' cases leaves --gtest_filter its meaning.
   std::string filter = GTEST_FLAG_GET(filter);
@@ -20,7 +33,12 @@ int main(int argc, char** argv) {
     const testing::TestSuite& suite = *all.GetTestSuite(i);
     for (int j = 0; j < suite.total_test_count(); ++j) {
       const testing::TestInfo& test = *suite.GetTestInfo(j);
-      if (std::string_view(test.file()).ends_with("/" + file)) {
+      const std::string owner = TestOfSource(test.file());
+      if (owner.empty()) {
+        std::cerr << program << ": no test would run the cases of " << test.file() << "\n";
+        return 2;
+      }
+      if (owner == program) {
         found = true;
       } else {
         filter += std::string(":") + suite.name() + "." + test.name();
@@ -28,7 +46,7 @@ int main(int argc, char** argv) {
     }
   }
   if (!found) {
-    std::cerr << program << ": no case is in " << file << "; call this program through one of its links\n";
+    std::cerr << program << " has no cases; call this program through one of its links\n";
     return 2;
   }
   GTEST_FLAG_SET(filter, filter);
