@@ -1,5 +1,18 @@
 // The contract between a leader and its log: output waits for the commit, and a term leaves nothing behind
 // but what it committed.
+//
+// These hazards of several masters have no LogRule. `scripts/canaries --list` names the edit that each test
+// catches; the last two have none.
+// - Output leaves before its batch is committed: LeaderTest.NoReplyLeavesBeforeTheAppendReturns
+// - The window closes during an append: LeaderTest.NothingLeavesIfTheWindowClosesDuringTheAppend
+// - The next leader has a shorter lease term: CoreRestartsTest.ALongerLeaseTermOfAnEarlierMasterIsWaitedOut
+// - A frozen leader still accepts connections: SeveralMasters.AnIdleSessionLeavesAFrozenLeader
+// - A mount meets a replaced leader: SeveralMasters.ALowerEpochIsRefusedInProbesAndGreetings
+// - A restarted chunkserver meets one: ControlTest.ALowerEpochIsRefusedAfterARestart
+// - A standby cannot write its store: ReplicatorTest.FullDiskEndsTheTermAndIoErrorTheProcess
+// - A migrated store is served alone: SeedTest.OnlyTheStoreThatClosedTheLogCanRepeatAnInterruptedLeave
+// - Volatile state outlives its term: LeaderTest.ANewTermOverTheSameLogKeepsOnlyWhatWasRecorded
+// - Seeding changes ids, as a restore does: SeedTest.ReplacesAStoreByTheSourceAsItWasAtTheStart
 #include <gtest/gtest.h>
 
 #include <memory>

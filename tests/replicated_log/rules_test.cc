@@ -1,5 +1,6 @@
 // One scenario for each LogRule. It returns whether things went well, which must be so with all rules and
-// must not be so without that one.
+// must not be so without that one. `cairn-sim --service --canary append_is_fenced` breaks kAppendIsFenced in
+// the simulator, and most other rules have such a canary too.
 #include <gtest/gtest.h>
 
 #include <set>
@@ -259,29 +260,50 @@ struct RuleScenario {
 
 #define SCENARIO(rule, function) \
   RuleScenario { LogRule::rule, #function "_" #rule, function }
+// A comment names the hazard that the rule below it guards against.
 constexpr RuleScenario kRuleScenarios[] = {
+    // A deposed leader appends.
     SCENARIO(kAppendIsFenced, DeposedLeaderCannotAppend),
+    // An append times out and is executed later.
     SCENARIO(kAmbiguousIsResent, LateAppendIsCommittedOnce),
+    // A thawed leader answers from stale state.
     SCENARIO(kWindowGatesOutput, ThawedLeaderAnswersNoRead),
+    // A slow reply extends the window.
     SCENARIO(kWindowFromSending, SlowReplyOpensNoWindow),
     SCENARIO(kWindowFromSending, ResendCountsFromFirstAttempt),
+    // A new leader serves inside the old window.
     SCENARIO(kWaitOutWindow, WindowsNeverOverlap),
     SCENARIO(kWaitOutWindow, LeadersOwnWindowIsWaitedOut),
+    // Clocks run at different speeds.
     SCENARIO(kDriftMargin, SlowClockCausesNoOverlap),
+    // A leader answers after it resigned.
     SCENARIO(kSilentBeforeResign, ResigningLeaderIsSilent),
+    // A lagging standby wins the election.
     SCENARIO(kCatchUpBeforeLeading, NewLeaderHasEverything),
+    // A batch exceeds etcd's request limit.
     SCENARIO(kBatchesAreSplit, BatchAboveRequestLimitArrives),
+    // A leader dies between the parts of a batch.
     SCENARIO(kOrphansAreDeleted, UnfinishedBatchLeavesNoTrace),
+    // One machine's keys reach another.
     SCENARIO(kLocalKeysStayLocal, LocalKeyReachesNoStandby),
+    // A standby falls behind the trimmed log.
     SCENARIO(kGapsAreDetected, StandbyBehindTheTrimSeeds),
+    // etcd is restored from a snapshot.
     SCENARIO(kChainIsChecked, StoreAheadOfEtcdDoesNotLead),
     SCENARIO(kChainIsChecked, StoreOfAnotherHistoryIsKept),
+    // A lagging standby matches the restored etcd.
     SCENARIO(kPeersWitnessTheLog, LaggingStandbyDoesNotLeadRestoredEtcd),
+    // All masters lose power after a trim.
     SCENARIO(kTrimOnlyDurable, SomebodyLeadsAfterPowerCut),
+    // A trim is executed after its term.
     SCENARIO(kTrimIsFenced, LateTrimSparesTheNextLog),
+    // The log is trimmed during seeding.
     SCENARIO(kSeedingPinsTheLog, SlowSeedCatchesUp),
+    // A dead standby fills etcd.
     SCENARIO(kAbsentAreLeftBehind, LogStaysShortWithStandbyDead),
+    // Old revisions fill etcd.
     SCENARIO(kHistoryIsCompacted, QuotaIsNeverReached),
+    // Two masters have one name.
     SCENARIO(kNamesAreUnique, SecondMasterWithOneNameExits),
     SCENARIO(kOnlyOwnIsFounded, JoinedMasterAwaitsTheConversion),
     SCENARIO(kAllWitnessesConfirm, DeafWitnessLacksNothing),
