@@ -62,6 +62,9 @@ def kill_with_mount(cluster: Cluster, leader: int) -> Iterator[None]:
         yield
     run("umount", "-l", other)
     other.rmdir()
+    for session in cluster.json("session", "list"):
+        if str(other) in str(session):  # its last write may lack a copy, which keeps the cluster degraded
+            cluster.cairn("session", "evict", str(session["session"]))
 
 
 FAULTS = {"kill": kill, "SIGSTOP": freeze, "handover": hand_over, "kill with a mount": kill_with_mount}
