@@ -173,15 +173,15 @@ void AddFlags(CLI::App& app, DaemonFlags& parser, Flags& f) {
   parser.AddQuantity("--scrub-interval-hours", f.scrub_interval_ms, kHoursFlag,
                      "a scrub starts at most this often", kMillisPerHour, 365 * kMillisPerDay);
   parser.AddQuantity("--reclaim-patience-s", f.reclaim_patience_s, kSecondsFlag,
-                     "a disk with ample room waits so long at most for clients to pause before it gives space back; 0: not at all", 0, kMillisPerDay);
+                     "how long a disk with ample room waits for clients to pause before it reclaims space; 0: no wait", 0, kMillisPerDay);
   parser.AddQuantity("--sync-rate", f.sync_bytes_per_second, kMibPerSecondFlag,
-                     "how fast data is fetched for repair, all syncs together; 0: no limit");
-  app.add_option("--max-syncs", f.max_syncs, "copies made here at the same time; as many again while somebody waits for those (default: 4 per disk)")
+                     "how fast data is fetched for repair, all copies together; 0: no limit");
+  app.add_option("--max-syncs", f.max_syncs, "replicas copied to this server at a time, plus as many urgent ones (default: 4 per disk)")
       ->check(CLI::Range(1, 1024));
   app.add_option("--max-connections", f.max_connections, "connections of the data plane; the default follows the memory")
       ->capture_default_str()
       ->check(CLI::Range(1, 100'000));
-  app.add_option("--max-connections-per-host", f.max_connections_per_host, "of them from one address")
+  app.add_option("--max-connections-per-host", f.max_connections_per_host, "connections from one address")
       ->capture_default_str()
       ->check(CLI::Range(1, 100'000));
   app.add_option("--io-threads", f.io_threads,

@@ -29,7 +29,7 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.hung_ms) / 1000; });
   gauge("cairn_chunkserver_disk_sync_lag_seconds", "How long writes stay unsynced on a disk that misses --sync-interval-ms; 0: it keeps it",
         [](const DiskStatus& disk) { return static_cast<double>(disk.sync_lag_ms) / 1000; });
-  gauge("cairn_chunkserver_disk_probe_seconds", "What a small synced write has taken lately",
+  gauge("cairn_chunkserver_disk_probe_seconds", "Recent latency of a small synced write",
         [](const DiskStatus& disk) { return static_cast<double>(disk.probe_us) / 1e6; });
   gauge("cairn_chunkserver_disk_quarantined_chunks", "Erased replicas that can still be restored",
         [](const DiskStatus& disk) { return static_cast<double>(disk.usage.quarantined_chunks); });
@@ -49,15 +49,15 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub_outlook.left_s); });
   gauge("cairn_chunkserver_scrub_behind", "1: the running scrub will miss its period",
         [](const DiskStatus& disk) { return disk.scrub_outlook.behind ? 1.0 : 0.0; });
-  gauge("cairn_chunkserver_scrub_chunks", "Chunks that the present pass of scrubbing has read, or the last one if none runs",
+  gauge("cairn_chunkserver_scrub_chunks", "Chunks read by the running scrub, or by the last one if none runs",
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.chunks); });
-  gauge("cairn_chunkserver_scrub_bytes", "Bytes that it has read",
+  gauge("cairn_chunkserver_scrub_bytes", "Bytes read by the running or last scrub",
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.bytes); });
-  gauge("cairn_chunkserver_scrub_total_bytes", "Bytes that the disk held when it began",
+  gauge("cairn_chunkserver_scrub_total_bytes", "Bytes on the disk when the running or last scrub began",
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.total_bytes); });
-  gauge("cairn_chunkserver_scrub_bad_blocks", "Blocks that it found damaged",
+  gauge("cairn_chunkserver_scrub_bad_blocks", "Damaged blocks found by the running or last scrub",
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.bad_blocks); });
-  gauge("cairn_chunkserver_scrub_last_complete_seconds", "Unix time at which a pass last came to its end; 0: none did",
+  gauge("cairn_chunkserver_scrub_last_complete_seconds", "Unix time at which a scrub last finished; 0: none did",
         [](const DiskStatus& disk) { return static_cast<double>(disk.scrub.last_complete_unix_ms) / 1000; });
   handles.push_back(registry.AddGauge("cairn_chunkserver_misplaced_replicas", "Replicas on a disk without their storage class", [&server] {
     return std::vector<metrics::Sample>{{{}, static_cast<double>(server.disks().classes().misplaced())}};
@@ -69,7 +69,7 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
       "cairn_chunkserver_registered", "1: connected to the master and registered", [&server] {
         return std::vector<metrics::Sample>{{{}, server.registered() ? 1.0 : 0.0}};
       }));
-  handles.push_back(registry.AddTotal("cairn_chunkserver_refused_requests_total", "Requests without access, or without a fresh capability", [&server] {
+  handles.push_back(registry.AddTotal("cairn_chunkserver_refused_requests_total", "Requests without access, or without a fresh chunk access token", [&server] {
     const AccessPolicy::Refusals& refusals = server.access().refusals();
     return std::vector<metrics::Sample>{{{{"reason", "denied"}}, static_cast<double>(refusals.denied)},
                                         {{{"reason", "expired"}}, static_cast<double>(refusals.expired)}};
@@ -81,7 +81,7 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddServerMetrics(metrics
                                       relay(&Forwarder::Stats::forwarded_bytes)));
   handles.push_back(registry.AddTotal("cairn_chunkserver_relay_failures_total", "Copies not forwarded: the target was unknown, slow or unreachable",
                                       relay(&Forwarder::Stats::failures)));
-  handles.push_back(registry.AddGauge("cairn_chunkserver_relay_queued_bytes", "Being forwarded to other chunkservers",
+  handles.push_back(registry.AddGauge("cairn_chunkserver_relay_queued_bytes", "Bytes that are being forwarded to other chunkservers",
                                       relay(&Forwarder::Stats::queued_bytes)));
   const auto total = [](const std::atomic<uint64_t>& counter) {
     return [&counter] { return std::vector<metrics::Sample>{{{}, static_cast<double>(counter)}}; };

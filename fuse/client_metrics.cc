@@ -31,15 +31,15 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.master_requests); });
   total("cairn_mount_data_requests_total", "Requests to chunkservers",
         [](const ClientStats& stats) { return static_cast<double>(stats.data_requests); });
-  total("cairn_mount_read_bytes_total", "Read by programs",
+  total("cairn_mount_read_bytes_total", "Bytes read by programs",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_read); });
-  total("cairn_mount_written_bytes_total", "Written by programs",
+  total("cairn_mount_written_bytes_total", "Bytes written by programs",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_written); });
   total("cairn_mount_local_read_bytes_total", "Read from the files of a chunkserver of this machine, not over the network",
         [](const ClientStats& stats) { return static_cast<double>(stats.local_read_bytes); });
   total("cairn_mount_copied_bytes_total", "Copied from file to file by the chunkservers",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_copied); });
-  total("cairn_mount_copied_here_bytes_total", "Of copies, what came through this mount after all",
+  total("cairn_mount_copied_here_bytes_total", "Bytes of file copies that had to pass through this mount",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_copied_here); });
   total("cairn_mount_relayed_bytes_total", "Sent to one chunkserver, for it to forward to the other replicas",
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_relayed); });
@@ -51,7 +51,7 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_compressed); });
   total("cairn_mount_compression_saved_bytes_total", "Network traffic that compression saved",
         [](const ClientStats& stats) { return static_cast<double>(stats.compression_saved_bytes); });
-  total("cairn_mount_lease_recalls_total", "Leases that the master asked back",
+  total("cairn_mount_lease_recalls_total", "Leases that the master recalled",
         [](const ClientStats& stats) { return static_cast<double>(stats.lease_recalls); });
   handles.push_back(registry.AddGauge("cairn_mount_longest_wait_seconds", "Age of the oldest request that is being served", [&fs] {
     const auto requests = fs.requests().All();

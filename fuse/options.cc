@@ -280,7 +280,7 @@ const char* OptionHelp() {
   uidmap=LOCAL:CLUSTER[:COUNT], gidmap=...    users and groups that differ; several times, or uidmap=/FILE with one in each line
   subdir=/DIR                mount a directory of the cluster
   identity=DIR               what `cairn join` stored (default: found below ~/.config/cairn and /etc/cairn)
-  atime_delay_ms=TIME        after which other mounts see it at the latest (10s)
+  atime_delay_ms=TIME        longest delay until other mounts see a new access time (10s)
   names=cached|uncached      accepted, and without effect
   threads=N                  requests served at the same time (2048; no limit with hard)
   dirty_limit=SIZE           written data kept in memory until replicas confirm (128M)
@@ -293,8 +293,8 @@ const char* OptionHelp() {
   remount                    change ro, nosuid, nodev, noexec and sync of the mount that is there
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
   fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)
-  write_timeout_ms=TIME      without enough chunkservers before a call fails, reads too (the master's: 10s)
-  request_timeout_ms=TIME    without an answer of the master before an operation fails (30s)
+  write_timeout_ms=TIME      how long a write or read waits for enough chunkservers (the master's: 10s)
+  request_timeout_ms=TIME    how long an operation waits for the master (30s)
   SIZE: 64MiB, 1.5GiB, 10MB; TIME: 500ms, 5s, 2min
   acl, user_xattr, default_permissions, intr   always on
   _netdev, nofail, user, x-..., and other options of mount(8) are accepted)";

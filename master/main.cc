@@ -118,13 +118,13 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   parser.AddQuantity("--session-lease-ms", core.session_lease_ms, kMillisecondsFlag,
                      "How long others wait for the leases and locks of a silent client", kMillisPerSecond, 10 * kMillisPerMinute);
   parser.AddQuantity("--courtesy-ms", core.courtesy_ms, kMillisecondsFlag,
-                     "How much longer it keeps those that nobody else needs; 0: not at all", 0, 7 * kMillisPerDay);
+                     "How much longer a silent client keeps leases and locks that nobody else needs; 0: not at all", 0, 7 * kMillisPerDay);
   parser.AddQuantity("--write-timeout-ms", core.write_timeout_ms, kMillisecondsFlag,
-                     "How long below the write quorum before an error", 100, 10 * kMillisPerMinute);
+                     "How long a write waits for its quorum before it fails", 100, 10 * kMillisPerMinute);
   parser.AddQuantity("--repair-grace-ms", core.repair_grace_ms, kMillisecondsFlag,
-                     "How long a missing member is waited for while enough copies exist", 0, kMillisPerDay);
+                     "How long repair waits for a missing server while enough replicas exist", 0, kMillisPerDay);
   parser.AddQuantity("--delete-grace-ms", core.delete_grace_ms, kMillisecondsFlag,
-                     "Between a durable delete and the erasure of its chunks", 0, kMillisPerDay);
+                     "Time between a durable delete and the erasure of its chunks", 0, kMillisPerDay);
   flags->server.address_probe_ms = 5'000;
   parser.AddQuantity("--address-probe-ms", flags->server.address_probe_ms, kMillisecondsFlag,
                      "How often the master checks that each chunkserver answers at its advertised address; 0: never", 0, kMillisPerHour);
@@ -134,9 +134,9 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   app->add_option("--max-repairs-per-server", core.max_repairs_per_server,
                   "Repairs at a time that touch one server (default: 4 per disk)");
   parser.AddQuantity("--repair-bytes-per-second", core.repair_bytes_per_second, cairn::kBytesPerSecondFlag,
-                     "Per repair; 0: no limit");
+                     "Bandwidth of each repair; 0: no limit");
   app->add_option("--max-sessions", core.max_sessions, "Client sessions at a time")->capture_default_str();
-  app->add_option("--max-sessions-per-host", core.max_sessions_per_host, "Of them from one address")
+  app->add_option("--max-sessions-per-host", core.max_sessions_per_host, "Client sessions from one address")
       ->check(CLI::Range(1, 1'000'000))
       ->capture_default_str();
   app->add_option("--max-write-leases", core.max_write_leases_per_session, "Files that one session may write at a time")
@@ -167,7 +167,7 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   app->add_option("--backup-dir", flags->server.backups.directory, "Back the metadata up into this directory on a schedule")
       ->check([](const std::string& path) { return path.empty() || path.starts_with('/') ? "" : "needs an absolute path"; });
   parser.AddQuantity("--backup-interval-seconds", flags->server.backups.interval_seconds, cairn::kSecondsFlag,
-                     "Between two scheduled backups", kMillisPerSecond, 31 * kMillisPerDay)
+                     "Time between scheduled backups", kMillisPerSecond, 31 * kMillisPerDay)
       ->needs("--backup-dir");
   app->add_option("--backup-keep", flags->server.backups.keep, "Scheduled backups to keep")
       ->check(CLI::Range(1, 10'000))
@@ -223,9 +223,9 @@ void AddSecurityFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
   auto& security = flags->server.core.security;
   app->add_flag("--secure", security.secure, "A new cluster requires TLS and identities from its start; an existing one is not changed");
   app->add_option("--cluster-key-file", security.key_file,
-                  "The key that seals the certificate authority; default: cluster-key in the data directory or its parent");
+                  "The key that encrypts the certificate authority's secrets; default: cluster-key in the data directory or its parent");
   parser.AddQuantity("--certificate-lifetime", security.certificate_lifetime_seconds, cairn::kSecondsFlag,
-                     "Of the certificates issued, which renew themselves at half of it", kMillisPerSecond, 3650 * kMillisPerDay);
+                     "Lifetime of issued certificates, which renew themselves halfway through", kMillisPerSecond, 3650 * kMillisPerDay);
   CLI::Option* certificate = app->add_option("--ca-cert", flags->ca_certificate_file,
                                              "PEM file with your own intermediate CA, used when the authority is created");
   certificate->needs(app->add_option("--ca-key", flags->ca_key_file, "PEM file with the key of --ca-cert")->needs(certificate));
@@ -503,7 +503,7 @@ int Run(Flags& flags) {
   }
   if (flags.accept_rollback) {
     if (const Status tail = flags.rollback.supersede_masters ? cairn::master::ApplyTail(store_directory) : Status::Ok(); !tail.ok())
-      CAIRN_LOG(Warning, "the tail is not applied: {}", tail.message());
+      CAIRN_LOG(Warning, "the synced tail is not applied: {}", tail.message());
     const auto kept = cairn::master::AcceptRollback(store_directory, flags.rollback);
     if (!kept.ok()) return Fail(flags, kept.status());
     CAIRN_LOG(Info, "the rollback is accepted, and the metadata as it was is kept in {}; start the master, then see `cairn master changes`", *kept);

@@ -167,13 +167,13 @@ Status Serve(Flags& flags) {
     return registry.AddGauge(
         name, help, [read] { return std::vector<metrics::Sample>{{{}, static_cast<double>(read())}}; });
   };
-  const std::array gauges{
-      gauge("cairn_s3_connections", "Connections that are served or wait",
-            [&] { return server->connections(); }),
-      gauge("cairn_s3_connected", "1 while a master serves the gateway",
-            [&] { return (*cluster)->connected(); }),
-      gauge("cairn_s3_certificate_expiry_timestamp_seconds", "Of --tls-cert; 0 without one",
-            [&] { return certificate.expires_unix_seconds(); })};
+  const std::array gauges{gauge("cairn_s3_connections", "Connections that are served or wait",
+                                [&] { return server->connections(); }),
+                          gauge("cairn_s3_connected", "1 while a master serves the gateway",
+                                [&] { return (*cluster)->connected(); }),
+                          gauge("cairn_s3_certificate_expiry_timestamp_seconds",
+                                "When the certificate of --tls-cert expires; 0 without one",
+                                [&] { return certificate.expires_unix_seconds(); })};
   flags.metrics.obstacle = [&] { return (*cluster)->connected() ? "" : "no master"; };
   CAIRN_ASSIGN_OR_RETURN(const auto metrics_endpoint, metrics::Endpoint::Start(flags.metrics, registry));
   Gateway gateway(flags.gateway, cluster->get(), &registry);

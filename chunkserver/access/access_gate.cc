@@ -15,15 +15,16 @@ Status NotCovered(const wire::Need& need) {
     return {StatusCode::kAccessDenied, "local reads need write access to all volumes"};
   const bool write = need.right == wire::Right::kWrite;
   return {StatusCode::kAccessDenied,
-          std::string("the master gave this identity no capability to ") + (write ? "write" : "read") +
+          std::string("the master gave this identity no access token to ") + (write ? "write" : "read") +
               " chunk " + ToString(need.chunk) +
               (write && !need.any_epoch ? " in epoch " + ToString(need.epoch) : "")};
 }
 
 // A reader can turn to another replica. A writer should keep this one, and try again.
 Status CutOffRefusal(MessageType type) {
-  return {wire::IsOrdered(type) ? StatusCode::kCapabilityExpired : StatusCode::kUnavailable,
-          "this chunkserver has not heard from the master for a lease term, and cannot tell who has access"};
+  return {
+      wire::IsOrdered(type) ? StatusCode::kCapabilityExpired : StatusCode::kUnavailable,
+      "this chunkserver has not heard from the master for a lease period, and cannot tell who has access"};
 }
 
 // Chunkservers know the keys, so their capabilities would prove nothing. They may only look at replicas.
@@ -76,7 +77,7 @@ Result<AccessGate::Verdict> AccessGate::Decide(const net::TlsPeer* peer,
   const auto type = static_cast<MessageType>(frame.header.type);
   CAIRN_ASSIGN_OR_RETURN(const wire::Needs needs, wire::NeedsOf(type, frame.meta));
   if (wire::IsOrdered(type) && refused_round_ == (envelope ? envelope->round : 0))
-    return Verdict{{StatusCode::kCapabilityExpired, "an earlier request needs a fresh capability"}};
+    return Verdict{{StatusCode::kCapabilityExpired, "an earlier request needs a fresh chunk access token"}};
   if (needs.needs.empty()) return Verdict{};
   // Syncs and seals change no content, and close and fsync need them while no master runs. A mutation could
   // be a revoked writer's, which recovery would adopt if it has to wait for this server.
@@ -86,7 +87,7 @@ Result<AccessGate::Verdict> AccessGate::Decide(const net::TlsPeer* peer,
     return Verdict{CheckServerRequest(holder.role, type)};
   if (!envelope)
     return Verdict{
-        {StatusCode::kCapabilityExpired, "security is enforced: get a capability from the master"}};
+        {StatusCode::kCapabilityExpired, "security is enforced: get a chunk access token from the master"}};
   if (Status valid = CheckValid(holder, *envelope, now_ns); !valid.ok()) return Verdict{std::move(valid)};
   return Match(*envelope, needs, frame);
 }
@@ -117,13 +118,14 @@ Status AccessGate::CheckValid(const security::Principal& holder, const wire::Env
     const uint64_t generation = capability.generation;
     const auto known = rules_->keys.find(generation);
     if (known == rules_->keys.end() || now_ns >= known->second.until_ns)
-      return {StatusCode::kCapabilityExpired, "the capability has expired: get a fresh one from the master"};
+      return {StatusCode::kCapabilityExpired,
+              "the chunk access token has expired: get a fresh one from the master"};
     if (verified_ == capability) continue;
     auto& key = keys_.try_emplace(generation, generation, known->second.bytes).first->second;
     // Not final: a mount whose machine has joined again still holds those of its old identity.
     if (!key.Verify(holder, capability)) {
-      return {StatusCode::kCapabilityExpired,
-              "the capability was not issued to " + security::Describe(holder) + ": get one from the master"};
+      return {StatusCode::kCapabilityExpired, "the chunk access token was not issued to " +
+                                                  security::Describe(holder) + ": get one from the master"};
     }
     verified_ = capability;
   }

@@ -454,7 +454,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       });
     };
     if (!SendReplicas(outbox, [](auto* message) { return message->mutable_written_in()->mutable_replicas(); }, written_in, &rest, &status)) return;
-    if (!status.ok()) CAIRN_LOG(Error, "what was written before the master lost power is told incompletely: {}", status.message());
+    if (!status.ok()) CAIRN_LOG(Error, "the report of writes from before the master's power cut is incomplete: {}", status.message());
     rest.mutable_written_in()->set_last(true);
     rest.mutable_written_in()->set_uncertain(!status.ok() || epochs.empty() || disks_->MayHaveForgottenSince(Epoch{epochs.begin()->first()}));
     (void)outbox->Push(std::move(rest));

@@ -85,7 +85,7 @@ void HistoryKeeper::KeepOnDisk(const std::string& path) {
       next_sync = steady_clock::now() + kHistorySyncPeriod;
     }
     if (!status.ok() && !std::exchange(warned, true)) {
-      CAIRN_LOG(Warning, "the master's history mark is not kept on this disk: {}", status.message());
+      CAIRN_LOG(Warning, "cannot save the master's log position on this disk: {}", status.message());
     }
   }
 }

@@ -19,7 +19,7 @@ void WriteSecurityMark(const std::string& path, const KnownSecurity& known) {
   Status status = file.Write(
       std::array<uint64_t, 2>{known.enforced ? 1u : 0u, known.issuer_uid ? *known.issuer_uid : kNoIssuer});
   if (status.ok()) status = file.Sync();
-  if (!status.ok()) CAIRN_LOG(Warning, "the security mode is not kept on this disk: {}", status.message());
+  if (!status.ok()) CAIRN_LOG(Warning, "cannot save the security mode on this disk: {}", status.message());
 }
 
 }  // namespace

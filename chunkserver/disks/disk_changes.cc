@@ -19,7 +19,7 @@ Status CheckEmptyOrFailed(const ChunkStore& store) {
 Status DiskSet::TrackLocations() {
   if (count() > 1 || listed_first_disk_) return Status::Ok();
   tracks_locations_ = true;
-  // After this, whoever creates a replica has entered it. The listing finds all earlier ones.
+  // After this barrier every new replica records its location. The listing finds all earlier ones.
   for (const Shard& shard : shards_) const std::unique_lock wait_for_changes(shard.switching);
   LoadProgress unwatched;
   std::vector<Superseded> entered_twice;
@@ -44,7 +44,7 @@ Status DiskSet::AddDisk(Disk disk) {
   if (const StoreUsage usage = added.Usage(); usage.chunks + usage.quarantined_chunks != 0)
     return {StatusCode::kFailedPrecondition, "it holds replicas: restart the server to use them"};
   CAIRN_RETURN_IF_ERROR(TrackLocations());
-  // It will answer for chunks that the server lacks, so it must doubt as much as the others.
+  // The new disk answers for chunks that the server lacks, so it inherits the others' floor and doubts.
   Epoch floor = added.epoch_floor();
   bool doubts = added.amnesic();
   for (const StorePtr& store : stores()) {
@@ -57,7 +57,7 @@ Status DiskSet::AddDisk(Disk disk) {
   if (own.cluster) AwaitMaster();  // which has to know the disk before it can miss it
   if (doubts) {
     CAIRN_RETURN_IF_ERROR(added.SetAmnesic());
-    CAIRN_RETURN_IF_ERROR(Distrust(disk.path + " is new beside a disk in doubt"));
+    CAIRN_RETURN_IF_ERROR(Distrust(disk.path + " is new, and another disk may have lost unsynced writes"));
   }
   Append(std::move(disk));
   RefreshUsage(&added);

@@ -69,7 +69,7 @@ Status DiskSet::LoadChunksOf(uint32_t disk, LoadProgress* progress, std::vector<
     return true;
   });
   if (listed.ok() || !store->failed()) return listed;
-  CAIRN_LOG(Error, "{} fails already while it is read, the other disks go on without it: {}", path(disk), listed.message());
+  CAIRN_LOG(Error, "{} cannot be read; the server goes on with its other disks: {}", path(disk), listed.message());
   return Status::Ok();
 }
 
@@ -123,7 +123,7 @@ Status DiskSet::DistrustAbsence() {
     if (!store->identity().cluster) return Distrust(path(disk) + " is new");
     // What it confirmed under its former server's name it must not confirm again under this one's.
     if (former_server(disk)) return Distrust(path(disk) + " comes from " + ToString(former_server(disk)));
-    if (store->amnesic()) return Distrust(path(disk) + " may have forgotten changes");
+    if (store->amnesic()) return Distrust(path(disk) + " may have lost unsynced writes");
   }
   return Status::Ok();
 }

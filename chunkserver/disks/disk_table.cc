@@ -152,8 +152,8 @@ Status DiskTable::SetEpochFloor(Epoch floor) const {
   for (const auto& [directory, store] : named_stores()) {
     if (store->failed() || !store->amnesic()) continue;
     CAIRN_RETURN_IF_ERROR(
-        store->SetEpochFloor(floor).WithContext("recording the epoch floor in " + directory));
-    CAIRN_LOG(Warning, "{} may have forgotten changes: its replicas refuse epochs below {}", directory,
+        store->SetEpochFloor(floor).WithContext("recording the minimum epoch in " + directory));
+    CAIRN_LOG(Warning, "{} may have lost unsynced writes: its replicas refuse epochs below {}", directory,
               floor.value());
   }
   return Status::Ok();
@@ -161,7 +161,8 @@ Status DiskTable::SetEpochFloor(Epoch floor) const {
 
 Status DiskTable::Distrust(const std::string& why) const {
   CAIRN_LOG(Warning,
-            "{}: chunks that this server held may be missing; its disks begin as after a loss of power", why);
+            "{}: chunks that this server held may be missing; its disks are treated as after a power cut",
+            why);
   for (const StorePtr& store : stores()) {
     if (!store->failed() && !store->amnesic()) CAIRN_RETURN_IF_ERROR(store->SetAmnesic());
   }

@@ -63,27 +63,27 @@ Status ReplicaMove::CheckMovable(const ReplicaInfo& info) const {
 }
 
 Status ReplicaMove::CheckDisks() const {
-  // What a failed disk said last may be more than what it keeps.
+  // A failed disk may have lost changes that it last reported.
   CAIRN_RETURN_IF_ERROR(disks_.Working(from_).status());
   if (!disks_.Working(*to_).ok()) return {StatusCode::kBusy, "the disk that it was copied to has failed"};
   if (source_->amnesic() || target_->amnesic())
-    return {StatusCode::kBusy, "a disk may have forgotten changes, and the master was not told yet"};
+    return {StatusCode::kBusy, "a disk may have lost unsynced writes, and the master was not told yet"};
   return Status::Ok();
 }
 
-// A replica below its disk's epoch floor is no full vote in a recovery. It must not pass for one on the other
-// disk, nor for one that forgot less. The other way round it loses its vote, which only a sealed one can
-// spare.
+// A replica below its disk's minimum epoch may have lost writes, so recovery does not count it fully. A move
+// must not hide or reduce that doubt. It may add doubt only to a sealed replica, whose vote is not needed.
 Status ReplicaMove::CheckDoubt() {
   const Epoch floor = target_->epoch_floor();
   if (state_.amnesic && floor < source_->epoch_floor()) {
     return {StatusCode::kFailedPrecondition,
-            "it may have forgotten changes (power loss, a missing disk); it moves when it was written or "
+            "it may have lost unsynced writes (power loss, a missing disk); it moves when it was written or "
             "repaired"};
   }
   if (!state_.amnesic && state_.accepted.epoch < floor && state_.sealed < state_.accepted.epoch) {
-    return {StatusCode::kFailedPrecondition,
-            "it is being written, and the other disk may have forgotten changes; it moves when it is sealed"};
+    return {
+        StatusCode::kFailedPrecondition,
+        "it is being written, and the other disk may have lost unsynced writes; it moves when it is sealed"};
   }
   // The other disk takes nothing below its floor, and nobody writes to a sealed replica below it.
   return state_.promised < floor ? source_->Fence(chunk_, floor, &state_) : Status::Ok();
@@ -135,7 +135,7 @@ Status ReplicaMove::Start(std::optional<uint32_t> preferred_disk) {
 
 Status ReplicaMove::CopyAll() {
   CAIRN_RETURN_IF_ERROR(CheckDoubt());
-  if (!epoch()) return {StatusCode::kFailedPrecondition, "it promised nothing and holds nothing"};
+  if (!epoch()) return {StatusCode::kFailedPrecondition, "the replica has no epoch and no data"};
   // An old copy there would show through where this one has holes.
   if (const Status cleared = target_->Erase(chunk_, epoch(), /*quarantine=*/false);
       !cleared.ok() && cleared.code() != StatusCode::kUnknownChunk)
@@ -215,7 +215,7 @@ Result<bool> ReplicaMove::Look(ChangedBlocks* changed) {
     *changed = std::exchange(shard_.moving.at(chunk_).changed, {});
   }
   CAIRN_RETURN_IF_ERROR(CheckMovable(now));
-  // What CheckDoubt and the shadow's plan went by.
+  // CheckDoubt and the plan for the copy depend on these fields.
   if (now.amnesic != state_.amnesic || now.floor != state_.floor || now.lineage != state_.lineage ||
       now.promised < state_.promised)
     return ChangedMeanwhile();

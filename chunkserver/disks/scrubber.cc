@@ -148,7 +148,7 @@ void Scrubber::Note(DiskScrub& disk, const ScrubRecord& record, Save save) {
   if ((save == Save::kNowAndThen && now - disk.saved_ns < kSaveNanos) || disk.store->failed()) return;
   disk.saved_ns = now;
   if (const Status saved = disk.store->SetScrubRecord(record); !saved.ok())
-    CAIRN_LOG(Warning, "{}: how far scrubbing is could not be saved: {}", disk.path, saved.message());
+    CAIRN_LOG(Warning, "{}: cannot save the scrub's progress: {}", disk.path, saved.message());
 }
 
 std::vector<ScrubProgress> Scrubber::Progress() const {

@@ -179,7 +179,7 @@ class DataService::Impl : public std::enable_shared_from_this<Impl> {
         idle.emplace_back(connection, "no greeting came");
       } else if (!connection->reading_paused() && connection->in_the_middle_of_a_frame() &&
                  now - connection->last_received_ns() > options_.half_frame_timeout_ms * kNanosPerMilli) {
-        idle.emplace_back(connection, "half a frame came and nothing more");
+        idle.emplace_back(connection, "the peer stopped sending in the middle of a frame");
       }
     }
     for (const auto& [connection, why] : idle) connection->Close(Status(StatusCode::kMalformed, why));

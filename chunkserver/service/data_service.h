@@ -52,7 +52,7 @@ struct DataServiceOptions {
   CopyPace* pace = nullptr;        // is told when clients are served; likewise
   StagingLimits staging;
   // What clients are told who could read from the segment files by themselves.
-  wire::LocalReply local{.status = Status(StatusCode::kNotSupported, "this chunkserver lets nobody read by himself")};
+  wire::LocalReply local{.status = Status(StatusCode::kNotSupported, "this chunkserver does not offer local reads")};
   net::DataClient* peers = nullptr;  // to fetch what is to be staged from others; may be null, else outlives the service's work
   Forwarder* forwarder = nullptr;    // of relayed writes; likewise
   AccessPolicy* access = nullptr;    // null: everybody is served; likewise

@@ -32,7 +32,7 @@ ChunkId ChunkOfItem(ChunkId chunk) { return chunk; }
 ChunkId ChunkOfItem(const auto& item) { return item.chunk; }
 
 // See AccessGate::Check.
-Status RefusedItem() { return {StatusCode::kAccessDenied, "the master gave this identity no capability for the chunk"}; }
+Status RefusedItem() { return {StatusCode::kAccessDenied, "the master gave this identity no access token for the chunk"}; }
 Status TooManyReads() { return {StatusCode::kResourceExhausted, "too many reads are queued at this chunkserver"}; }
 
 // Spares the disk's one thread this work. It still finds and reports a mismatch.
@@ -232,7 +232,7 @@ Status DataSession::Greet(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::HelloRequest request, wire::DecodeHelloRequest(frame.meta));
   wire::HelloReply reply = handler_->Hello(request);
   if (reply.status.ok() && !greeted_ && request.name.ends_with(net::kLaneNameSuffix) && !limits_.count_as_lane())
-    reply.status = Status(StatusCode::kUnavailable, "it takes no further lanes");
+    reply.status = Status(StatusCode::kUnavailable, "it takes no further data connections");
   Frame answered{.header = frame.header};
   if (reply.status.ok() && frame.header.request_id == wire::kCompressionOfferId) {
     answered.header.request_id = wire::kCompressionAcceptId;

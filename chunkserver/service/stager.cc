@@ -101,7 +101,7 @@ void Stager::OnReply(const std::shared_ptr<Work>& work, const Status& transport,
     Status status =
         wire::CheckReadReply(request.source, request.source_offset, request.length, reply, data.bytes);
     if (status.ok() && reply.stamp != request.want)
-      status = Status(StatusCode::kMalformed, "a carrier answered with another stamp than the one asked for");
+      status = Status(StatusCode::kMalformed, "a replica returned a different version than was requested");
     if (!status.ok()) return AskNext(work, std::move(status));
     work->done(Cut(request, reply.offset, std::move(data)));
   });

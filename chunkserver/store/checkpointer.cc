@@ -46,8 +46,7 @@ Status Checkpointer::CheckpointLocked() {
 
 // RocksDB does not survive a full disk well: rather keep the index in memory a while longer.
 Status Checkpointer::CheckRoomForCheckpoint(uint64_t needed) {
-  CAIRN_ASSIGN_OR_RETURN(const uint64_t free_bytes,
-                         space_.FreeFor(needed, "giving back what is dead", index_));
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t free_bytes, space_.FreeFor(needed, "reclaiming space", index_));
   if (free_bytes >= needed) return Status::Ok();
   return {StatusCode::kNoSpace,
           options_.directory + " has " + std::to_string(free_bytes) +

@@ -344,7 +344,7 @@ Status Evacuator::CheckRoomToMove(uint64_t bytes) {
   // The index grows with each record, too.
   if (free_for_moves_ < moved_since_asked_ + bytes + writer_.CheckpointNeeds() + kMoveMargin) {
     return {StatusCode::kNoSpace, options_.directory + " has " + std::to_string(free_for_moves_) +
-                                      " bytes free, too few to move what lives in mostly dead segments"};
+                                      " bytes free, too few to compact the segments"};
   }
   moved_since_asked_ += bytes;
   moved_bytes_ += bytes;

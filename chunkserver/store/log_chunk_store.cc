@@ -139,7 +139,7 @@ Status LogChunkStore::Start(LastStop stop, const ReplayFindings& findings, const
   if (amnesic()) {
     CAIRN_LOG(
         Warning,
-        "{}: the disk may have forgotten changes that were applied before a loss of power or an I/O error; "
+        "{}: the disk may have lost unsynced writes in a loss of power or an I/O error; "
         "the master is told",
         options_.directory);
   }

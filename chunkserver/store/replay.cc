@@ -151,7 +151,7 @@ Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, Log
   if (size < begin) {
     CAIRN_LOG(
         Error,
-        "{}: {} was truncated to {} bytes, {} were on disk at the last checkpoint: its chunks must be synced "
+        "{}: {} was truncated to {} bytes, {} were on disk at the last checkpoint: its chunks must be copied "
         "from other replicas",
         options_.directory, file->path(), size, begin);
     if (stop != LastStop::kClean) NoteLostRecords(number);  // what came after the checkpoint is gone too
@@ -198,7 +198,7 @@ Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, Log
           CAIRN_LOG(Error, "{}: {} is damaged from offset {} on: {}", options_.directory, file->path(),
                     bad_at, why.message());
         } else if (bad_at < size) {
-          CAIRN_LOG(Warning, "{}: {} ends in {} bytes that are no whole record, cut off at {}: {}",
+          CAIRN_LOG(Warning, "{}: {} ends in {} bytes that are no whole record, truncated at {}: {}",
                     options_.directory, file->path(), size - bad_at, bad_at, why.message());
         }
         break;
@@ -223,13 +223,13 @@ Status LogReplayer::ReplaySegment(uint32_t number, bool last, LastStop stop, Log
     const bool doubtful = (last && stop == LastStop::kPowerLoss) || item->begin == half_written;
     if (doubtful && options_.rules.Hold(StoreRule::kTornTailIsCut) && !scanner.PayloadMatches(record, &bad_block)) {
       if (item->begin == half_written && scanner.IsTorn(record, bad_block)) {
-        CAIRN_LOG(Warning, "{}: {} is cut off at {}: the process ended while it wrote the record there",
+        CAIRN_LOG(Warning, "{}: {} is truncated at {}: the process ended while it wrote the record there",
                   options_.directory, file->path(), item->begin.offset);
         break;
       }
       if (item->begin >= mark) {
         CAIRN_LOG(Warning,
-                  "{}: {} is cut off at {}: the data of the record there did not reach the disk before the "
+                  "{}: {} is truncated at {}: the data of the record there did not reach the disk before the "
                   "loss of power",
                   options_.directory, file->path(), item->begin.offset);
         break;

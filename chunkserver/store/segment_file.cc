@@ -47,7 +47,7 @@ Result<std::shared_ptr<SegmentFile>> SegmentFile::Open(const std::string& direct
   if (fd < 0) {
     if (errno == ENOENT && !create) {
       return Status(StatusCode::kCorrupt,
-                    "segment file " + path + " is missing: its chunks must be synced from other replicas");
+                    "segment file " + path + " is missing: its chunks must be copied from other replicas");
     }
     return UnavailableIfShortage(ErrnoStatus(errno, "open segment file " + path));
   }

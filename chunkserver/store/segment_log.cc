@@ -131,7 +131,7 @@ Status SegmentLog::StartAppending(LogPosition end, uint32_t after) {
     const bool readable = file->Read(static_cast<uint32_t>(end.offset - tail.size()), tail).ok();
     const uint64_t keep = readable ? end.offset : RoundUp(end.offset, kBlockBytes);
     if (size > keep && ftruncate(file->fd(), static_cast<off_t>(keep)) != 0) {
-      return ErrnoStatus(errno, "cut the torn end off " + file->path());
+      return ErrnoStatus(errno, "truncate the torn end of " + file->path());
     }
     // Records read back after a crash of the process may still be only in memory.
     if (options_.env->SyncFile(file->fd(), SyncPoint::kRecordsReadBack) != 0) {

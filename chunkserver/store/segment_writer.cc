@@ -188,7 +188,7 @@ Status SegmentWriter::AppendDirect(uint32_t begin, const RecordSize& size, std::
 
 Status SegmentWriter::Cut() {
   if (OutlastShortage([&] { return ftruncate(file_->fd(), end_); }) != 0) {
-    return ErrnoStatus(errno, "cut off what stands behind the last record of " + file_->path());
+    return ErrnoStatus(errno, "truncate after the last record of " + file_->path());
   }
   file_bytes_ = end_;
   return Status::Ok();

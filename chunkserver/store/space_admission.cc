@@ -22,8 +22,8 @@ Status SpaceAdmission::CheckRoom(uint64_t bytes) {
       now - room_checked_at_ns_ > kAskForSpaceEvery) {
     CAIRN_ASSIGN_OR_RETURN(const FileSystemSpace space, space_.CurrentSpace());
     room_checked_at_ns_ = now;
-    // Others write to this file system too: ask again well before the margin is used up. What was set aside
-    // and given up is to come back.
+    // Other programs use this file system too, so check again well before the margin is used up. Spare space
+    // that was released must be allocated again.
     const uint64_t kept = options_.rules.Hold(StoreRule::kReserveIsKept)
                               ? space_.reserve_bytes() + directory_.spare().missing_bytes()
                               : 0;
@@ -75,7 +75,8 @@ Status SpaceAdmission::CheckRoomToDelete(uint64_t leave_bytes) {
   if (directory_.spare().missing_bytes() != missing_before) writer_.WantCheckpoint();
   if (free_bytes < needed) {
     return {StatusCode::kNoSpace,
-            "the disk " + options_.directory + " is full to the last: with " + std::to_string(free_bytes) +
+            "the disk " + options_.directory + " is full, including its reserve: with " +
+                std::to_string(free_bytes) +
                 " bytes free, deletes wait until the space of earlier ones is given back"};
   }
   deletes_checked_at_ns_ = now;

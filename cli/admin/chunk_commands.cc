@@ -166,7 +166,7 @@ std::string ExplainText(const proto::ExplainChunkResponse& chunk) {
   if (chunk.members().empty() || !chunk.members(0).has_fragment())
     text += fmt::format("  policy    {} replicas, write quorum {}\n", chunk.replicas(), chunk.write_quorum());
   if (!chunk.cold().empty()) text += "  cold      " + Printable(chunk.cold()) + "\n";
-  text += fmt::format("  stamps    epoch {}, base {}, sealed {}, durable {}\n", chunk.epoch(),
+  text += fmt::format("  versions  epoch {}, base {}, sealed {}, durable {}\n", chunk.epoch(),
                       StampText(chunk.base()), StampText(chunk.sealed()), StampText(chunk.durable()));
   if (chunk.writer_session() != 0) text += fmt::format("  writer    session {}\n", chunk.writer_session());
   for (const auto& member : chunk.members()) {
@@ -188,7 +188,7 @@ void RegisterChunkCommands(CLI::App& app, Context& context) {
 
   auto explain_options = std::make_shared<ExplainOptions>();
   CLI::App* explain =
-      chunk->add_subcommand("explain", "Replicas, their stamps, what is missing and why, what is tried next");
+      chunk->add_subcommand("explain", "Replicas, their versions, what is missing and why, what is tried next");
   explain
       ->add_option("target", explain_options->target,
                    "Chunk id, or a file: /PATH, cairn://HOST/PATH, or below a mount")
@@ -196,7 +196,7 @@ void RegisterChunkCommands(CLI::App& app, Context& context) {
   explain->add_option("--index", explain_options->index, "Number of the chunk in its file")
       ->check(CLI::NonNegativeNumber);
   explain->add_flag("--all", explain_options->all, "All chunks of the file");
-  explain->add_flag("--json", context.json, "For programs: one object, with --all a list");
+  explain->add_flag("--json", context.json, "Print JSON: one object, with --all a list");
   explain->callback([&context, explain_options] {
     if (const Status status = Explain(context, *explain_options); !status.ok()) context.Fail(status);
   });

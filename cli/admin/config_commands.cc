@@ -112,7 +112,7 @@ void RegisterConfigCommands(CLI::App& app, Context& context) {
   CLI::App* show = group->add_subcommand("show", "What is in force on each server, and where it came from");
   show->add_option("name", operands->name, "Only this setting or flag");
   show->add_flag("--all", operands->all, "Also the flags that need a restart");
-  show->add_flag("--json", context.json, "For programs");
+  show->add_flag("--json", context.json, "Print JSON");
   show->callback([&context, operands] { context.Report(ShowConfig(context, *operands)); });
   CLI::App* set = group->add_subcommand("set", "Override a flag on all servers, until `config unset`");
   CLI::App* unset = group->add_subcommand("unset", "Let each server follow its own flag again");

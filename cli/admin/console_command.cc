@@ -32,7 +32,7 @@ void RegisterConsoleCommand(CLI::App& app, Context& context) {
   console->require_subcommand(1);
   CLI::App* login =
       console->add_subcommand("login", "Print a one-time code that logs you in with your own rights");
-  login->add_flag("--json", context.json, "For programs");
+  login->add_flag("--json", context.json, "Print JSON");
   login->callback([&context] { context.Report(PrintLoginCode(context)); });
 }
 

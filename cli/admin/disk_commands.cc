@@ -183,28 +183,28 @@ void RegisterDiskCommands(CLI::App& app, Context& context) {
   auto options = std::make_shared<DiskOptions>();
   CLI::App* list = disk->add_subcommand("list", "All disks: state, space, what is wrong");
   list->add_option("server", options->server, "Only those of this server: cs3, or 3");
-  list->add_flag("--bad", options->bad, "Only those that are failed, full, or may have forgotten something");
-  list->add_flag("--json", context.json, "For programs");
+  list->add_flag("--bad", options->bad, "Only those that are failed, full, or may have lost unsynced writes");
+  list->add_flag("--json", context.json, "Print JSON");
   list->callback([&context, options] { context.Report(ListDisks(context, *options)); });
   const auto add = [&](const char* name, const char* help) {
     CLI::App* command = disk->add_subcommand(name, help);
     command->add_option("disk", options->disk, "Its uuid, the beginning of it, or cs2:/srv/disk1")->required();
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     return command;
   };
-  add("show", "One disk")->callback([&context, options] { context.Report(ShowDisk(context, *options)); });
+  add("show", "Show one disk")->callback([&context, options] { context.Report(ShowDisk(context, *options)); });
   const auto change = [&](const char* name, const char* help, proto::DiskAction action) {
     CLI::App* command = add(name, help);
     command->add_option("--reason", options->reason, "Kept in the event log");
     command->callback([&context, options, action] { context.Report(ChangeDisk(context, *options, action)); });
     return command;
   };
-  CLI::App* drain = change("drain", "Move its chunks to the other disks of its server", proto::DISK_DRAIN);
+  CLI::App* drain = change("drain", "Move a disk's chunks to the other disks of its server", proto::DISK_DRAIN);
   drain->add_flag("--preview", options->preview, "Change nothing: say what there is to move (exit code 1: it would be refused)");
-  drain->add_flag("--force", options->force, "Although not everything has room elsewhere; needs --reason");
+  drain->add_flag("--force", options->force, "Drain even if not all chunks fit elsewhere; needs --reason");
   drain->add_flag("--wait", options->wait, "Show the progress until it is empty");
-  change("undrain", "Back into service", proto::DISK_UNDRAIN);
-  change("forget", "A missing one is gone for good: no further warning", proto::DISK_FORGET);
+  change("undrain", "Return a disk to service", proto::DISK_UNDRAIN);
+  change("forget", "Stop warning about a missing disk that is gone for good", proto::DISK_FORGET);
 }
 
 }  // namespace cairn::cli

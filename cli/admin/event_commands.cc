@@ -113,15 +113,15 @@ void RegisterEventCommands(CLI::App& app, Context& context) {
   log->add_option("level", level->level, "debug, info, warning or error")
       ->required()
       ->check(CLI::IsMember({"debug", "info", "warning", "error"}));
-  log->add_flag("--json", context.json, "For programs");
+  log->add_flag("--json", context.json, "Print JSON");
   log->callback([&context, level] { context.Report(ChangeLogLevel(context, *level)); });
 
   auto options = std::make_shared<EventOptions>();
   CLI::App* events = app.add_subcommand("events", "What the cluster did and why, oldest first");
-  events->add_option("-n,--newest", options->newest, "So many of the newest (10,000 are kept)")
+  events->add_option("-n,--newest", options->newest, "How many of the newest events to show (10,000 are kept)")
       ->capture_default_str();
-  events->add_flag("-f,--follow", options->follow, "Go on with new ones until Ctrl-C");
-  events->add_option("--kind", options->kind, "Only kinds that begin so, for example server. or drain.");
+  events->add_flag("-f,--follow", options->follow, "Keep printing new events until Ctrl-C");
+  events->add_option("--kind", options->kind, "Only kinds with this prefix, for example server. or drain.");
   events->add_option("--severity", options->severity, "info, warning (and above) or error")
       ->check(CLI::IsMember({"info", "warning", "error"}));
   events->add_flag("--json", context.json, "One JSON object per line");

@@ -61,7 +61,7 @@ void RegisterEvictCommand(CLI::App& session, Context& context) {
   evict->add_option("session", options->session, "Number from `cairn session list`")->required();
   evict->add_option("--reason", options->reason, "Kept in the event log");
   evict->add_flag("--no-wait", options->no_wait, "Do not wait until the session's lease has run out");
-  evict->add_flag("--json", context.json, "For programs");
+  evict->add_flag("--json", context.json, "Print JSON");
   evict->callback([&context, options] { context.Report(Evict(context, *options)); });
 }
 

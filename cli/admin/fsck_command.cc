@@ -239,7 +239,7 @@ void RegisterFsckCommand(CLI::App& app, Context& context) {
   CLI::Option* repair = fsck->add_flag("--repair", options->repair, "Say for each problem what a repair would do, or why it cannot be decided");
   fsck->add_flag("--yes", options->yes, "With --repair: do it, and check until nothing more can be repaired")->needs(repair);
   fsck->add_flag("--metadata-only", options->metadata_only, "Do not compare with the replicas that chunkservers have");
-  fsck->add_flag("--json", context.json, "For programs");
+  fsck->add_flag("--json", context.json, "Print JSON");
   fsck->callback([&context, options] {
     if (const Status status = Fsck(context, *options); !status.ok()) context.Fail(status);
   });

@@ -107,8 +107,7 @@ void RegisterGroupCommands(CLI::App& master, Context& context) {
   remove->add_option("name", *name, "As `cairn master list` shows it")->required();
   remove->callback([&context, name] { context.Report(RunRemoveMaster(context, *name)); });
 
-  for (CLI::App* command : {list, handover, remove})
-    command->add_flag("--json", context.json, "For programs");
+  for (CLI::App* command : {list, handover, remove}) command->add_flag("--json", context.json, "Print JSON");
 }
 
 }  // namespace cairn::cli

@@ -331,13 +331,13 @@ Status SupportBundle(Context& context, std::string directory) {
 void RegisterInsightCommands(CLI::App& app, Context& context) {
   auto top_options = std::make_shared<TopOptions>();
   CLI::App* top = app.add_subcommand("top", "Live load by client, user, file, server and disk");
-  top->add_option("-n,--rounds", top_options->rounds, "Stop after so many (default: at Ctrl-C)")
+  top->add_option("-n,--rounds", top_options->rounds, "Stop after this many updates (default: at Ctrl-C)")
       ->check(CLI::Range(0, 1'000'000));
-  top->add_option("--seconds", top_options->seconds, "Between two looks")
+  top->add_option("--seconds", top_options->seconds, "Time between updates")
       ->transform(DurationIn(kMillisPerSecond))
       ->check(CLI::Range(0.1, 3600.0))
       ->capture_default_str();
-  top->add_flag("--json", context.json, "One JSON object per look and line");
+  top->add_flag("--json", context.json, "One line of JSON per update");
   top->callback([&context, top_options] {
     if (const Status status = Top(context, *top_options); !status.ok()) context.Fail(status);
   });
@@ -348,14 +348,14 @@ void RegisterInsightCommands(CLI::App& app, Context& context) {
   CLI::App* explain = file->add_subcommand(
       "explain", "Policy and where it comes from, writer, last refusal, chunks with replicas");
   explain->add_option("path", *path, "In the cluster or on a mount")->required();
-  explain->add_flag("--json", context.json, "For programs");
+  explain->add_flag("--json", context.json, "Print JSON");
   explain->callback([&context, path] {
     if (const Status status = ExplainFile(context, *path); !status.ok()) context.Fail(status);
   });
 
   auto directory = std::make_shared<std::string>();
   CLI::App* bundle =
-      app.add_subcommand("support-bundle", "Collect state, events and logs for somebody who helps");
+      app.add_subcommand("support-bundle", "Collect state, events and logs for a support request");
   bundle->add_option("directory", *directory, "New directory (default: cairn-support-TIME here)");
   bundle->add_option("--dir", context.directory, "Directory of the local cluster, for its logs");
   bundle->callback([&context, directory] {

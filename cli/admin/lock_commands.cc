@@ -117,7 +117,7 @@ void RegisterLockCommands(CLI::App& app, Context& context) {
   auto path = std::make_shared<std::string>();
   CLI::App* list = lock->add_subcommand("ls", "Locks that are held and waited for");
   list->add_option("path", *path, "One file (default: all)");
-  list->add_flag("--json", context.json, "For programs");
+  list->add_flag("--json", context.json, "Print JSON");
   list->callback([&context, path] {
     if (const Status status = ListLocks(context, *path); !status.ok()) context.Fail(status);
   });
@@ -128,7 +128,7 @@ void RegisterLockCommands(CLI::App& app, Context& context) {
   breaking->add_option("--session", options->session, "Only those of this session");
   breaking->add_option("--owner", options->owner, "Only those of this owner (hexadecimal, as listed)");
   breaking->add_flag("--all", options->all, "Every lock of the file");
-  breaking->add_flag("--json", context.json, "For programs");
+  breaking->add_flag("--json", context.json, "Print JSON");
   breaking->callback([&context, options] {
     if (const Status status = Break(context, *options); !status.ok()) context.Fail(status);
   });

@@ -225,7 +225,7 @@ void RegisterLossCommands(CLI::App& app, Context& context) {
   for (CLI::App* command : {list, accept, dismiss}) {
     command->add_option("paths", options->paths,
                         "Files or directories: /PATH, cairn://HOST/PATH, or below a mount");
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
   }
 }
 

@@ -51,7 +51,8 @@ Status ListSessions(Context& context, bool with_leases) {
     if (const double skew_s = static_cast<double>(session.clock_skew_ms()) / 1000; std::abs(skew_s) > 2)
       *context.out << fmt::format("{:>10} its clock is {:.1f} s {} the master's\n", "", std::abs(skew_s), skew_s < 0 ? "behind" : "ahead of");
     if (session.courtesy())
-      *context.out << fmt::format("{:>10} courtesy session: keeps what nobody else needs for another {} s\n", "", session.courtesy_left_ms() / 1000);
+      *context.out << fmt::format("{:>10} courtesy session: the client is silent, and keeps uncontested leases and locks for another {} s\n",
+                                  "", session.courtesy_left_ms() / 1000);
     for (const uint64_t inode : session.write_lease_inodes())
       *context.out << fmt::format("{:>10} writes inode {}\n", "", inode);
   }
@@ -163,7 +164,7 @@ void RegisterMasterCommands(CLI::App& app, Context& context) {
   auto with_leases = std::make_shared<bool>(false);
   CLI::App* list = session->add_subcommand("list", "Who is connected, and what they hold");
   list->add_flag("--leases", *with_leases, "Also which inodes they write");
-  list->add_flag("--json", context.json, "For programs");
+  list->add_flag("--json", context.json, "Print JSON");
   list->callback([&context, with_leases] {
     if (const Status status = ListSessions(context, *with_leases); !status.ok()) context.Fail(status);
   });
@@ -177,7 +178,7 @@ void RegisterMasterCommands(CLI::App& app, Context& context) {
   CLI::App* backup =
       master->add_subcommand("backup", "Write a consistent copy of the metadata while the cluster runs");
   backup->add_option("directory", *directory, "New directory on the master's machine")->required();
-  backup->add_flag("--json", context.json, "For programs");
+  backup->add_flag("--json", context.json, "Print JSON");
   auto from = std::make_shared<std::string>();
   backup->add_option("--from", *from, "The master that writes it, for example a standby (default: the leader)");
   backup->callback([&context, directory, from] {

@@ -100,7 +100,7 @@ std::string MeasuredText(const MeasuredFailures& measured) {
   if (measured.outages > 0) {
     text += fmt::format(" of {} on average", HumanDuration(static_cast<int64_t>(measured.outage_hours * 3600 / static_cast<double>(measured.outages))));
   }
-  return text + fmt::format(" and {} lost disks or servers;\n           what is usual weighs as one more server-year", measured.losses);
+  return text + fmt::format(" and {} lost disks or servers;\n           the default rates count as one more server-year", measured.losses);
 }
 
 }  // namespace cairn::cli

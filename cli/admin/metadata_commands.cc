@@ -89,7 +89,7 @@ Status RunRestoreChanges(Context& context, proto::RestoreChangesRequest request)
 void RegisterMetadataCommands(CLI::App& app, CLI::App& master, Context& context) {
   CLI::App* level = app.add_subcommand("feature-level", "Show or raise the cluster's feature level");
   level->require_subcommand(0, 1);
-  level->add_flag("--json", context.json, "For programs");
+  level->add_flag("--json", context.json, "Print JSON");
   CLI::App* raise =
       level->add_subcommand("raise", "Turn on this release's features; older servers cannot run afterwards");
   level->callback([&context, raise] {
@@ -102,7 +102,7 @@ void RegisterMetadataCommands(CLI::App& app, CLI::App& master, Context& context)
       master.add_subcommand("changes", "After a restore: the files that changed since the backup");
   auto dismiss = std::make_shared<bool>(false);
   changes->add_flag("--dismiss", *dismiss, "Forget the list and end its warning");
-  changes->add_flag("--json", context.json, "For programs");
+  changes->add_flag("--json", context.json, "Print JSON");
   changes->callback([&context, dismiss] {
     proto::RestoreChangesRequest request;
     request.set_dismiss(*dismiss);

@@ -46,12 +46,12 @@ constexpr PolicyFlag kPolicyFlags[] = {
     {"--write-quorum", "write_quorum", "Copies that confirm a write (default: the majority)"},
     {"--domain", "failure_domain", "No two copies in one server, host, rack or zone"},
     {"--class", "storage_class", "Only disks that carry this tag"},
-    {"--chunk-size", "chunk_bytes", "Of new files: 64KiB to 1GiB"},
+    {"--chunk-size", "chunk_bytes", "Chunk size of new files: 64KiB to 1GiB"},
     {"--scatter-width", "scatter_width", "Copysets: with how many others a server shares chunks; off: all"},
     {"--trash", "trash", "How long deleted files are kept: 24h, 7d, off"},
     {"--cold-after", "cold_after", "How long unchanged until a chunk is cold: 30d, off"},
     {"--cold-code", "cold_code", "Erasure code of cold chunks, data + parity: 4+2, off"},
-    {"--cold-compress", "cold_compress", "Of cold chunks: zstd, off"},
+    {"--cold-compress", "cold_compress", "Compression of cold chunks: zstd, off"},
     {"--cold-class", "cold_class", "Cold chunks move to servers with this tag; off: they do not"},
 };
 
@@ -269,11 +269,11 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
   auto options = std::make_shared<PolicyOptions>();
   CLI::App* get = policy->add_subcommand("get", "Show what is set on a directory and what it inherits");
   get->add_option("path", options->path, "Directory")->required();
-  get->add_flag("--json", context.json, "For programs");
+  get->add_flag("--json", context.json, "Print JSON");
   get->callback([&context, options] {
     if (const Status status = RunPolicy(context, *options, false); !status.ok()) context.Fail(status);
   });
-  CLI::App* set = policy->add_subcommand("set", "Change it; only the administrator (uid 0) may");
+  CLI::App* set = policy->add_subcommand("set", "Change a directory's policy; only the administrator (uid 0) may");
   set->add_option("path", options->path, "Directory")->required();
   set->add_option("policy", options->policy,
                   "Any of these, joined by commas: replicas=N write_quorum=W chunk_bytes=64MiB failure_domain=server|host|rack|zone "
@@ -290,7 +290,7 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
   set->add_flag("--wait", options->wait, "Show what is left to change of existing files, until it is done");
   set->add_flag("--preview", options->preview, "Change nothing; say what would be copied, and whether the servers can meet it (exit code 1: no)")
       ->excludes("--wait");
-  set->add_flag("--json", context.json, "For programs");
+  set->add_flag("--json", context.json, "Print JSON");
   set->callback([&context, options] {
     context.Report(RunPolicy(context, *options, true));
   });
@@ -300,28 +300,28 @@ void RegisterPolicyCommands(CLI::App& app, Context& context) {
       "plan",
       "Availability and chance of loss for each number of replicas and write quorum, with the assumptions");
   CLI::Option* servers =
-      plan->add_option("--servers", assumptions->servers, "How many (default: those there are)")
+      plan->add_option("--servers", assumptions->servers, "Number of servers (default: the cluster's)")
           ->check(CLI::Range(1, 100'000));
   CLI::Option* losses = plan->add_option("--losses-per-year", assumptions->failures_per_server_year,
-                                         "Of one server's data (default: from the event log, and 1 where that is short)")
+                                         "How often a server loses its data (default: from the event log, and 1 where that is short)")
                             ->check(CLI::Range(0.0, 1000.0));
   CLI::Option* outages = plan->add_option("--outages-per-year", assumptions->downs_per_server_year,
-                                          "Of one server, its data kept (default: from the event log, and 12)")
+                                          "How often a server is down but keeps its data (default: from the event log, and 12)")
                              ->check(CLI::Range(0.0, 100'000.0));
   CLI::Option* outage_hours =
-      plan->add_option("--outage-hours", assumptions->down_hours, "How long one lasts (default: from the event log, and 0.5)")
+      plan->add_option("--outage-hours", assumptions->down_hours, "How long an outage lasts (default: from the event log, and 0.5)")
           ->transform(DurationIn(kMillisPerHour))
           ->check(CLI::Range(0.0, 8766.0));
   CLI::Option* repair =
       plan->add_option("--repair-hours", assumptions->repair_hours,
-                       "Until a lost server's data is copied again (default: measured, otherwise 1)")
+                       "Time to re-replicate a lost server's data (default: measured, otherwise 1)")
           ->transform(DurationIn(kMillisPerHour))
           ->check(CLI::Range(0.0, 8766.0));
   CLI::Option* width =
       plan->add_option("--scatter-width", assumptions->scatter_width,
                        "Copysets: with how many others a server shares chunks; 0: all (default: the root's policy)")
           ->check(CLI::Range(0, 1000));
-  plan->add_flag("--json", context.json, "For programs");
+  plan->add_flag("--json", context.json, "Print JSON");
   const PlanGiven given{servers, losses, outages, outage_hours, repair, width};
   plan->callback([&context, assumptions, given] {
     if (const Status status = ShowPolicyPlan(context, *assumptions, given); !status.ok()) context.Fail(status);

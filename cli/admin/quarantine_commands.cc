@@ -176,7 +176,7 @@ void RegisterQuarantineCommands(CLI::App& app, Context& context) {
                        Status (*run)(Context&, const QuarantineOptions&)) {
     CLI::App* command = quarantine->add_subcommand(name, help);
     command->add_option("--server", options->server, "Only on this chunkserver");
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, options, run] { context.Report(run(context, *options)); });
     return command;
   };

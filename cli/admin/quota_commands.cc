@@ -163,7 +163,7 @@ void RegisterQuotaCommands(CLI::App& app, Context& context) {
   auto options = std::make_shared<QuotaOptions>();
   const auto add = [&](const char* name, const char* description, decltype(&RunQuotaSet) run) {
     CLI::App* command = quota->add_subcommand(name, description);
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, options, run] { context.Report(run(context, *options)); });
     return command;
   };

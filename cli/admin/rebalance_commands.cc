@@ -254,7 +254,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
   auto options = std::make_shared<RebalanceOptions>();
   const auto add = [&](const char* name, const char* help, proto::RebalanceAction action) {
     CLI::App* command = rebalance->add_subcommand(name, help);
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, options, action] {
       proto::RebalanceRequest request = RequestOf(action);
       Status status = Fill(context, *options, &request);
@@ -268,7 +268,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
     command
         ->add_option(
             "--threshold", options->threshold,
-            "Stop when every server and disk is within so many percent of its capacity of the mean (default 1)")
+            "Stop when every server and disk is within this many percentage points of the mean usage (default 1)")
         ->transform(WithoutPercentSign)
         ->check(CLI::Range(0.0, 100.0));
     command->add_option("--rate", options->rate, "Bytes per second of all moves together, for example 64MiB");
@@ -290,27 +290,27 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
           for (size_t at = 0; (at = options->window.find("24:00")) != std::string::npos;) options->window.replace(at, 2, "00");
           options->window_given = true;
         },
-        "Only then, in the master's local time: 22:00-06:00, or always");
+        "Move only during these hours, in the master's local time: 22:00-06:00, or always");
     return command;
   };
   tuning(add("plan", "What apply would do; changes nothing", proto::REBALANCE_PLAN))
       ->add_option("--save", options->save, "Also keep the plan in this file, for show and apply --plan");
   CLI::App* apply = window(tuning(
-      add("apply", "Move until it is even; goes on after a restart of the master", proto::REBALANCE_APPLY)));
+      add("apply", "Move chunks until usage is even; continues after a restart of the master", proto::REBALANCE_APPLY)));
   apply->add_flag("--watch", options->watch, "Show the progress until it is done");
   CLI::Option* plan =
       apply->add_option("--plan", options->plan, "A plan that was saved: its threshold, rate and scope");
   for (const char* other : {"--threshold", "--only", "--path", "--class"}) plan->excludes(other);
   CLI::App* show = rebalance->add_subcommand("show", "A plan that was saved, beside what it would be now");
   show->add_option("plan", options->plan, "The file")->required();
-  show->add_flag("--json", context.json, "For programs");
+  show->add_flag("--json", context.json, "Print JSON");
   show->callback([&context, options] { context.Report(ShowPlan(context, options->plan)); });
-  add("status", "How far it is", proto::REBALANCE_STATUS)
-      ->add_flag("--watch", options->watch, "Until nothing runs");
+  add("status", "Show the progress of rebalancing", proto::REBALANCE_STATUS)
+      ->add_flag("--watch", options->watch, "Show the progress until it is done");
   add("pause", "Start no further moves, also not automatically", proto::REBALANCE_PAUSE);
-  add("resume", "Go on", proto::REBALANCE_RESUME);
-  add("cancel", "End it; what was moved stays where it is", proto::REBALANCE_CANCEL);
-  CLI::App* rate = add("set-rate", "Limit all moves together to so many bytes per second (0, the default: the disks set the pace); counts at once and for later",
+  add("resume", "Resume after a pause", proto::REBALANCE_RESUME);
+  add("cancel", "Stop rebalancing; what was moved stays where it is", proto::REBALANCE_CANCEL);
+  CLI::App* rate = add("set-rate", "Limit all moves together to so many bytes per second (0, the default: the disks set the pace); applies to running and later moves",
                        proto::REBALANCE_SET);
   rate->add_option("rate", options->rate, "For example 64MiB")->required();
   CLI::App* automatic = window(
@@ -320,7 +320,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
       ->check(CLI::IsMember({"on", "off"}));
   automatic
       ->add_option("--threshold", options->threshold,
-                   "Percent of capacity off the mean that start it (default 10)")
+                   "Start when usage is this many percentage points from the mean (default 10)")
       ->transform(WithoutPercentSign)
       ->check(CLI::Range(0.1, 100.0));
 }

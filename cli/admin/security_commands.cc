@@ -137,7 +137,7 @@ Status RunSecurityCommand(Context& context, SecurityRequest::Action action, cons
 }
 
 void AddS3KeyOptions(CLI::App& create, SecurityArguments& given) {
-  create.add_option("name", given.name, "Of the key, for people")->required();
+  create.add_option("name", given.name, "Name of the key")->required();
   create.add_option("--uid", given.uid, "The numeric user id that it acts as")->required()->check(NeedsValue);
   create.add_option("--gid", given.gid, "The primary group (default: as --uid)")->check(NeedsValue);
   create.add_option("--groups", given.groups, "Further groups, separated by commas")
@@ -145,15 +145,15 @@ void AddS3KeyOptions(CLI::App& create, SecurityArguments& given) {
       ->allow_extra_args(false);
   create
       .add_option("--volume", given.volumes,
-                  "Whose top directories are its buckets (default: /, the root volume)")
+                  "The volume whose top directories are the key's buckets (default: /, the root volume)")
       ->check(NeedsValue)
       ->allow_extra_args(false);
-  create.add_flag("--read-only", given.read_only, "It changes nothing");
+  create.add_flag("--read-only", given.read_only, "The key can only read");
 }
 
 void AddTokenOptions(CLI::App& create, SecurityArguments& given) {
   create.add_option("--role", given.role, "chunkserver, host, user, gateway, admin or master")->required();
-  create.add_option("--name", given.name, "Of the identity (default: the joining machine's host name)");
+  create.add_option("--name", given.name, "Name of the identity (default: the joining machine's host name)");
   create
       .add_option("--volume", given.volumes,
                   "Hosts, users and gateways: NAME or NAME:ro (repeatable; default: /, the root volume)")
@@ -186,7 +186,7 @@ void RegisterSecurityCommands(CLI::App& app, Context& context) {
   const auto given = std::make_shared<SecurityArguments>();
   const auto add = [&](CLI::App* group, const char* name, SecurityRequest::Action action, const char* help) {
     CLI::App* command = group->add_subcommand(name, help);
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback(
         [&context, action, given] { context.Report(RunSecurityCommand(context, action, *given)); });
     return command;
@@ -194,16 +194,18 @@ void RegisterSecurityCommands(CLI::App& app, Context& context) {
 
   CLI::App* modes =
       app.add_subcommand("security", "Show or change whether peers need an identity")->require_subcommand(1);
-  add(modes, "status", SecurityRequest::STATUS, "The mode, the authority, and who still lacks an identity")
+  add(modes, "status", SecurityRequest::STATUS,
+      "The mode, the certificate authority, and who still lacks an identity")
       ->add_flag("--certificate", given->certificate,
                  "Print only the CA's certificate, for browsers and Prometheus")
       ->excludes("--json");
-  add(modes, "enable", SecurityRequest::ENABLE, "Create the authority, so that machines can join")
+  add(modes, "enable", SecurityRequest::ENABLE, "Create the certificate authority, so that machines can join")
       ->add_flag("--force", given->force, "Even if some masters lack the cluster key");
   add(modes, "enforce", SecurityRequest::ENFORCE, "Require TLS and an identity of every peer")
       ->add_flag("--force", given->force, "Lock out mounts and chunkservers that have no identity");
   add(modes, "relax", SecurityRequest::RELAX, "Serve peers without an identity again");
-  add(modes, "rotate-keys", SecurityRequest::ROTATE_KEYS, "Replace the keys of chunk capabilities now");
+  add(modes, "rotate-keys", SecurityRequest::ROTATE_KEYS,
+      "Replace the keys that sign chunk access tokens now");
 
   CLI::App* tokens = app.add_subcommand("token", "Tokens with which machines join")->require_subcommand(1);
   AddTokenOptions(*add(tokens, "create", SecurityRequest::CREATE_TOKEN, "Print a new token for `cairn join`"),

@@ -114,7 +114,7 @@ Status Show(Context& context, const std::string& name) {
   if (!found->host_name().empty()) *context.out << "  host name: " << Printable(found->host_name()) << "\n";
   if (!found->name().empty()) *context.out << "  name: " << found->name() << "\n";
   if (found->zone_set() || found->rack_set()) {
-    *context.out << fmt::format("  its place was set here; itself it says zone '{}', rack '{}'\n", found->own_zone(),
+    *context.out << fmt::format("  its location was set with `cairn server set`; its own flags say zone '{}', rack '{}'\n", found->own_zone(),
                                 found->own_rack());
   }
   if (!found->mode_reason().empty()) *context.out << "  reason: " << found->mode_reason() << "\n";
@@ -365,7 +365,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
 
   CLI::App* list = server->add_subcommand("list", "All chunkservers");
   list->add_flag("--removed", options->removed, "Also those that were removed");
-  list->add_flag("--json", context.json, "For programs");
+  list->add_flag("--json", context.json, "Print JSON");
   list->callback([&context, options] {
     auto masters = FindMasters(context);
     if (!masters.ok()) return context.Fail(masters.status());
@@ -376,7 +376,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
 
   CLI::App* show = server->add_subcommand("show", "One chunkserver, and why chunks are still on it");
   show->add_option("server", options->server, "cs3, 3, or its name")->required();
-  show->add_flag("--json", context.json, "For programs");
+  show->add_flag("--json", context.json, "Print JSON");
   show->callback([&context, options] {
     context.Report(Show(context, options->server));
   });
@@ -385,7 +385,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
     CLI::App* command = server->add_subcommand(name, help);
     command->add_option("server", options->server, "cs3, 3, or its name")->required();
     command->add_option("--reason", options->reason, "Kept in the event log, and shown to others");
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     if (action != proto::SERVER_UNDRAIN) {
       command->add_flag("--preview", options->preview,
                         "Change nothing: say what would become under-replicated, "
@@ -395,29 +395,29 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
     command->callback([&context, options, action] { context.Report(ChangeServer(context, *options, action)); });
     return command;
   };
-  add("drain", "Move all its chunks elsewhere; copy, verify, record, then remove", proto::SERVER_DRAIN)
+  add("drain", "Move all chunks off a server; each new replica is verified before the old one is removed", proto::SERVER_DRAIN)
       ->add_flag("--wait", options->wait, "Show the progress until it is empty");
-  add("undrain", "Back into service; ends a drain or a maintenance, and undoes a removal while chunks still need the server", proto::SERVER_UNDRAIN);
-  add("maintenance", "It will be away for a while: its copies are not replaced meanwhile",
+  add("undrain", "Return a server to service; ends a drain or a maintenance, and undoes a removal while chunks still need the server", proto::SERVER_UNDRAIN);
+  add("maintenance", "Announce a planned outage, during which the server's replicas are not replaced",
       proto::SERVER_MAINTENANCE)
       ->add_option("--for", options->duration, "How long: 90s, 30m, 2h, 1d")
       ->required();
-  add("remove", "For good: it is refused when it comes back, and forgotten", proto::SERVER_REMOVE);
+  add("remove", "Remove a server for good; it is refused if it comes back", proto::SERVER_REMOVE);
 
   auto set = std::make_shared<SetOptions>();
-  CLI::App* place = server->add_subcommand("set", "Its name, and where it stands instead of what it says of itself");
+  CLI::App* place = server->add_subcommand("set", "Name a server, or override its zone and rack");
   place->add_option("server", set->server, "cs3, 3, or its name")->required();
   place->add_option("--name", set->name, "Commands know it by this name, too; '' for none");
-  place->add_option("--zone", set->zone, "'' for what the server says of itself");
-  place->add_option("--rack", set->rack, "'' for what the server says of itself");
-  place->add_flag("--json", context.json, "For programs");
+  place->add_option("--zone", set->zone, "'' to use the server's own flag");
+  place->add_option("--rack", set->rack, "'' to use the server's own flag");
+  place->add_flag("--json", context.json, "Print JSON");
   place->callback([&context, set] { context.Report(SetServer(context, *set)); });
 
   auto what = std::make_shared<WhatIfOptions>();
   CLI::App* whatif = app.add_subcommand("whatif", "What the loss of servers, racks or zones would mean now");
   whatif->add_option("--lose", what->lose, "cs3,rack:B,zone:west")->required()->delimiter(',');
   whatif->add_flag("--quick", what->quick, "Count the chunks, but do not scan for their files");
-  whatif->add_flag("--json", context.json, "For programs");
+  whatif->add_flag("--json", context.json, "Print JSON");
   whatif->callback([&context, what] { context.Report(WhatIf(context, *what)); });
 }
 

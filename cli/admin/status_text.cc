@@ -59,8 +59,8 @@ std::string ServerLine(const proto::ServerStatus& server) {
   }
   for (const auto& disk : server.disks()) {
     if (disk.state() == "ok" || disk.state().empty()) continue;
-    line += Cut(fmt::format("         disk {} is {}{}{}", disk.path(), disk.state(), disk.problem().empty() ? "" : ": ",
-                            disk.problem())) +
+    const std::string why = disk.state() == "amnesic" && disk.problem().empty() ? "it may have lost unsynced writes" : disk.problem();
+    line += Cut(fmt::format("         disk {} is {}{}{}", disk.path(), disk.state(), why.empty() ? "" : ": ", why)) +
             "\n";
   }
   return line;

@@ -391,15 +391,15 @@ void RegisterTrashCommands(CLI::App& app, Context& context) {
   CLI::App* trash = app.add_subcommand(
       "trash", "Deleted files that are kept for a while (switched on by `cairn policy set DIR trash=24h`)");
   trash->require_subcommand(1);
-  CLI::App* ls = trash->add_subcommand("ls", "What is there; users see what they own or deleted");
+  CLI::App* ls = trash->add_subcommand("ls", "List the trash; users see what they own or deleted");
   ls->add_option("path", options->path, "Only what was below this directory");
-  ls->add_flag("--json", context.json, "For programs");
+  ls->add_flag("--json", context.json, "Print JSON");
   ls->callback([&context, options] { context.Report(List(context, *options)); });
 
-  CLI::App* restore = trash->add_subcommand("restore", "Give entries their names back");
+  CLI::App* restore = trash->add_subcommand("restore", "Restore entries by number");
   restore->add_option("number", options->numbers, "Numbers as `trash ls` shows them")->required();
-  restore->add_option("--to", options->to, "Another path");
-  restore->add_flag("--json", context.json, "For programs");
+  restore->add_option("--to", options->to, "Restore to this path instead");
+  restore->add_flag("--json", context.json, "Print JSON");
   restore->callback([&context, options] { context.Report(RestoreNumbers(context, *options)); });
 
   CLI::App* purge = trash->add_subcommand("purge", "Delete entries for good, before their time");
@@ -408,16 +408,16 @@ void RegisterTrashCommands(CLI::App& app, Context& context) {
   purge->add_flag("--all", options->all, "Everything");
   purge->add_option("--below", options->path, "Only what was at or below this path")->excludes("number");
   purge->add_flag("-y,--yes", options->yes, "Do not ask before --all");
-  purge->add_flag("--json", context.json, "For programs");
+  purge->add_flag("--json", context.json, "Print JSON");
   purge->callback([&context, options] { context.Report(Purge(context, *options)); });
 
   CLI::App* undelete = app.add_subcommand("undelete",
                                           "Bring back what was deleted last at a path; directories with "
                                           "what was in them");
   undelete->add_option("path", options->path, "Where it was, in the cluster or on a mount")->required();
-  undelete->add_option("--to", options->to, "Another path");
+  undelete->add_option("--to", options->to, "Restore to this path instead");
   undelete->add_flag("--all", options->all, "Also what was deleted from the directory before the rest");
-  undelete->add_flag("--json", context.json, "For programs");
+  undelete->add_flag("--json", context.json, "Print JSON");
   undelete->callback([&context, options] { context.Report(Undelete(context, *options)); });
 }
 

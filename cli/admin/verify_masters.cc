@@ -125,7 +125,7 @@ Status RunVerifyMasters(Context& context) {
 void RegisterVerifyMastersCommand(CLI::App& master, Context& context) {
   CLI::App* verify = master.add_subcommand(
       "verify", "Compare the stores of all masters while the cluster runs (exit code 6: they differ)");
-  verify->add_flag("--json", context.json, "For programs");
+  verify->add_flag("--json", context.json, "Print JSON");
   verify->callback([&context] { context.Report(RunVerifyMasters(context)); });
 }
 

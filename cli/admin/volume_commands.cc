@@ -34,11 +34,12 @@ struct VolumeFlag {
 };
 
 constexpr std::array<VolumeFlag, 7> kVolumeFlags = {{
-    {"--quota", "SIZE", "Most file data, counting one copy; 0: no limit", ParseSize, INT64_MAX,
+    {"--quota", "SIZE", "Limit on file data, counting one copy; 0: no limit", ParseSize, INT64_MAX,
      [](VolumeSettings& to, uint64_t value) { to.set_quota_bytes(value); }},
-    {"--snapshot-quota", "SIZE", "Most that only snapshots hold; 0: no limit; default: twice --quota",
-     ParseSize, INT64_MAX, [](VolumeSettings& to, uint64_t value) { to.set_snapshot_quota_bytes(value); }},
-    {"--inodes", "N", "Most files and directories; 0: no limit", ParseCount, INT64_MAX,
+    {"--snapshot-quota", "SIZE",
+     "Limit on the space that only snapshots use; 0: no limit; default: twice --quota", ParseSize, INT64_MAX,
+     [](VolumeSettings& to, uint64_t value) { to.set_snapshot_quota_bytes(value); }},
+    {"--inodes", "N", "Limit on files and directories; 0: no limit", ParseCount, INT64_MAX,
      [](VolumeSettings& to, uint64_t value) { to.set_quota_inodes(value); }},
     {"--replicas", "N", "Copies of each chunk; 0: as for /", ParseCount, UINT32_MAX,
      [](VolumeSettings& to, uint64_t value) { to.set_replicas(static_cast<uint32_t>(value)); }},
@@ -56,7 +57,7 @@ void AddVolumeFlags(CLI::App& command) {
     command.add_option(flag.name)->description(flag.help)->type_name(flag.type);
   command.add_option("--servers", "The only servers for its chunks, such as cs1,cs2,cs3; or all")
       ->type_name("LIST");
-  command.add_option("--owner", "Of its top directory")->type_name("UID:GID");
+  command.add_option("--owner", "Owner of the volume's top directory")->type_name("UID:GID");
 }
 
 Status ReadVolumeServers(AdminClient& admin, const std::string& list, VolumeSettings::Servers* servers) {
@@ -170,10 +171,10 @@ void RegisterVolumeCommands(CLI::App& app, Context& context) {
   const auto add = [&](const char* word, const char* help, VolumesRequest::Action action) {
     CLI::App* command = volume->add_subcommand(word, help);
     auto name = std::make_shared<std::string>();
-    command->add_option("name", *name, "Of the volume, and of its directory in /")
+    command->add_option("name", *name, "Name of the volume, and of its directory in /")
         ->required(action != VolumesRequest::LIST);
     if (TakesSettings(action)) AddVolumeFlags(*command);
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, action, name, command] {
       context.Report(RunVolumeCommand(context, action, *name, *command));
     });

@@ -153,7 +153,7 @@ void RegisterBenchCommand(CLI::App& app, Context& context) {
   bench->add_option("--threads", options->threads, "Files at a time in the parallel runs")
       ->check(CLI::Range(1, 64))
       ->capture_default_str();
-  bench->add_flag("--json", context.json, "For programs");
+  bench->add_flag("--json", context.json, "Print JSON");
   bench->callback([&context, options] { context.Report(RunBench(context, *options)); });
 }
 

@@ -122,7 +122,7 @@ void RegisterLocateCommand(CLI::App& app, Context& context) {
   auto path = std::make_shared<std::string>();
   CLI::App* locate = app.add_subcommand("locate", "Show which chunkservers hold each part of a file");
   locate->add_option("path", *path, "In the cluster or on a mount of it")->required();
-  locate->add_flag("--json", context.json, "For programs");
+  locate->add_flag("--json", context.json, "Print JSON");
   locate->callback([&context, path] { context.Report(RunLocate(context, *path).WithContext("locate")); });
 }
 

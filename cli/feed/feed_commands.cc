@@ -138,8 +138,7 @@ void RegisterFeedCommands(CLI::App& app, Context& context) {
   status->add_option("path", operands->path, "Only of the volume that holds this path");
   CLI::App* cursor = add("cursor", "Print the present position, for `cairn watch --since`", &RunFeedCursor);
   cursor->add_option("path", operands->path, "Any path in the volume")->required();
-  for (CLI::App* command : {enable, status, cursor})
-    command->add_flag("--json", context.json, "For programs");
+  for (CLI::App* command : {enable, status, cursor}) command->add_flag("--json", context.json, "Print JSON");
 }
 
 }  // namespace cairn::cli

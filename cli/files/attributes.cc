@@ -160,7 +160,7 @@ void RegisterAttributeCommands(CLI::App& app, Context& context) {
   auto no_create = std::make_shared<bool>(false);
   CLI::App* touch = app.add_subcommand("touch", "Set times to now; make missing files");
   touch->add_option("paths", touch_paths->arguments, "Paths of the cluster")->required();
-  touch->add_flag("-c,--no-create", *no_create, "Make nothing");
+  touch->add_flag("-c,--no-create", *no_create, "Do not create missing files");
   touch->callback([&context, touch_paths, no_create] {
     ForEachPath(context, "touch", *touch_paths, [&](const ClusterPath& where) { return Touch(where, *no_create); });
   });
@@ -171,7 +171,7 @@ void RegisterAttributeCommands(CLI::App& app, Context& context) {
   CLI::App* chmod = app.add_subcommand("chmod", "Change permissions");
   chmod->add_option("mode", *chmod_mode, "Octal, or like u+rw,go-w")->required();
   AddPathsToChange(*chmod, *chmod_paths)->required();
-  chmod->add_flag("-R,--recursive", *chmod_recursive, "Also what is below");
+  chmod->add_flag("-R,--recursive", *chmod_recursive, "Recurse into directories");
   chmod->callback([&context, chmod_mode, chmod_paths, chmod_recursive] {
     const uint32_t mask = ProcessUmask();
     if (auto valid = ParseMode(*chmod_mode, 0, false, mask); !valid.ok()) {
@@ -194,7 +194,7 @@ void RegisterAttributeCommands(CLI::App& app, Context& context) {
   CLI::App* chown = app.add_subcommand("chown", "Change owner and group");
   chown->add_option("owner", *owner, "USER, USER:GROUP or :GROUP; names or numbers")->required();
   AddPathsToChange(*chown, *chown_paths)->required();
-  chown->add_flag("-R,--recursive", *chown_recursive, "Also what is below");
+  chown->add_flag("-R,--recursive", *chown_recursive, "Recurse into directories");
   chown->callback([&context, owner, chown_paths, chown_recursive] {
     const auto ownership = ParseOwnership(*owner);
     if (!ownership.ok()) return context.FailWith(kExitUsage, "chown: " + ownership.status().message());
@@ -217,7 +217,7 @@ void RegisterAttributeCommands(CLI::App& app, Context& context) {
     if (options->action != "list")
       command->add_option("name", options->name, "For example user.comment")->required();
     if (options->action == "set") command->add_option("value", options->value, "Its value")->required();
-    if (options->action == "list") command->add_flag("--json", context.json, "For programs");
+    if (options->action == "list") command->add_flag("--json", context.json, "Print JSON");
     if (options->action == "list") command->add_flag("-l,--long", options->with_values, "Values too");
     command->callback([&context, options] { RunXattr(context, *options); });
   }

@@ -250,7 +250,7 @@ void RegisterFindCommand(CLI::App& app, Context& context) {
                    "f file, d directory, l symlink, p fifo, s socket, b or c device");
   find->add_option("--max-depth", options->max_depth, "Levels to go down")->check(CLI::Range(0, INT32_MAX));
   find->add_flag("--print0", options->print0, "End each name with a NUL");
-  find->add_flag("--json", context.json, "For programs");
+  find->add_flag("--json", context.json, "Print JSON");
   find->callback([&context, options, find] { RunFind(context, *options, *find); });
 }
 

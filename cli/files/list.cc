@@ -52,7 +52,7 @@ void RegisterListCommands(CLI::App& app, Context& context) {
   auto stat_paths = std::make_shared<Operands>();
   CLI::App* stat = app.add_subcommand("stat", "Attributes of files");
   AddPathsToRead(*stat, *stat_paths)->description("Paths of the cluster, or quoted patterns")->required();
-  stat->add_flag("--json", context.json, "For programs");
+  stat->add_flag("--json", context.json, "Print JSON");
   stat->callback([&context, stat_paths] { RunStat(context, *stat_paths); });
 
   RegisterFindCommand(app, context);

@@ -181,7 +181,7 @@ void RegisterLsCommand(CLI::App& app, Context& context) {
   ls->add_flag("-i,--inode", format.inode, "Inode numbers");
   ls->add_flag("-s,--size", format.blocks, "Allocated space of one copy, in KiB");
   ls->add_flag("-a,-A,--all,--almost-all", options->all, "Also names that begin with a dot");
-  ls->add_flag("-R,--recursive", options->recursive, "Also what is below");
+  ls->add_flag("-R,--recursive", options->recursive, "Recurse into directories");
   ls->add_flag("-d,--directory", options->directory, "The directory itself, not its entries");
   ls->add_flag("-t", options->by_time, "Newest first");
   ls->add_flag("-S", options->by_size, "Largest first");
@@ -192,7 +192,7 @@ void RegisterLsCommand(CLI::App& app, Context& context) {
   ls->add_flag("-F,--classify", options->classify, "Append one of / * @ | = to show the type");
   ls->add_flag("-p", options->mark_directories, "Append / to directories");
   ls->add_flag("-1")->description("One name per line (the default)");
-  ls->add_flag("--json", context.json, "For programs");
+  ls->add_flag("--json", context.json, "Print JSON");
   ls->callback([&context, options, ls] { RunList(context, *options, *ls); });
 }
 

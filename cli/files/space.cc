@@ -255,7 +255,7 @@ void RegisterDuCommand(CLI::App& app, Context& context) {
   du->add_option("--exclude", options->excluded, "Skip what matches this pattern (repeatable)")
       ->allow_extra_args(false);
   du->add_flag("-x,--one-file-system")->description("No effect: a cluster is one file system");
-  du->add_flag("--json", context.json, "For programs");
+  du->add_flag("--json", context.json, "Print JSON");
   du->callback([&context, options, du] {
     const Status valid = options->scale.ReadFlags(*du);
     if (!valid.ok()) return context.Report(valid.WithContext("du"));
@@ -272,7 +272,7 @@ void RegisterDfCommand(CLI::App& app, Context& context) {
   df->add_flag("-i,--inodes", options->inodes, "Inodes instead of space");
   df->add_flag("-T,--print-type", options->type, "Add a column for the file system type");
   df->add_flag("-P,--portability", options->portable, "Exactly one line per path");
-  df->add_flag("--json", context.json, "For programs");
+  df->add_flag("--json", context.json, "Print JSON");
   df->callback([&context, options, df] {
     const Status valid = options->scale.ReadFlags(*df);
     if (!valid.ok()) return context.Report(valid.WithContext("df"));

@@ -56,7 +56,7 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
 
   CLI::App* status = app.add_subcommand("status", "State of the cluster, and of the local cluster's parts");
   status->add_option("--dir", context.directory, "A local cluster's directory");
-  status->add_flag("--json", context.json, "For programs");
+  status->add_flag("--json", context.json, "Print JSON");
   auto watch = std::make_shared<bool>(false);
   CLI::Option* watching = status->add_flag("--watch", *watch, "Again every two seconds, until Ctrl-C");
   auto check = std::make_shared<bool>(false);
@@ -72,14 +72,14 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
   auto status_path = std::make_shared<std::string>();
   CLI::App* mount_status = mount->add_subcommand("status", "What they are doing, and what they wait for");
   mount_status->add_option("mount", *status_path, "One mount (default: all)");
-  mount_status->add_flag("--json", context.json, "For programs");
+  mount_status->add_flag("--json", context.json, "Print JSON");
   mount_status->callback([&context, status_path] { context.Report(RunMountStatus(context, *status_path)); });
   RegisterMountProfile(*mount, context);
   auto program = std::make_shared<std::string>();
   CLI::App* restart = mount->add_subcommand("restart", "Run a mount's program anew, after an upgrade; open files and locks stay");
   restart->add_option("mount", *status_path, "Where it is mounted")->required();
   restart->add_option("--program", *program, "The new cairn-mount (default: the file at the path that the mount runs from)");
-  restart->add_flag("--json", context.json, "For programs");
+  restart->add_flag("--json", context.json, "Print JSON");
   restart->callback([&context, status_path, program] { context.Report(RunMountRestart(context, *status_path, *program)); });
 
   auto mountpoint = std::make_shared<std::string>();

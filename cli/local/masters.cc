@@ -146,7 +146,7 @@ Status LocalMasters::StartEtcd(const std::string& only) {
   const bool readmit = wiped != nullptr && cluster_.Running(*wiped) == 0 && std::erase(members, wiped) > 0;
   CAIRN_RETURN_IF_ERROR(cluster_.StartAndAwait(members));
   if (!readmit) return Status::Ok();
-  cluster_.Progress(wiped->name, "has no data and joins as a new member");
+  cluster_.Progress(wiped->name, "has no data and joins as a new etcd member");
   if (const Status admitted = ReadmitEtcdMember(layout_, *wiped); !admitted.ok())
     return admitted.WithContext(wiped->name);
   CAIRN_RETURN_IF_ERROR(cluster_.Start(*wiped, {.joins_etcd = true}));

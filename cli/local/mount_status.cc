@@ -12,6 +12,7 @@
 #include "cli/core/mount_query.h"
 #include "cli/local/up.h"
 #include "common/escape.h"
+#include "common/security/principal.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
@@ -28,8 +29,8 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
   if (const auto epoch = mount.value("leader_epoch", uint64_t{0}); epoch != 0 && !mount.value("leader", "").empty())
     out << fmt::format("  leader {}, epoch {}\n", EscapeLine(mount.value("leader", "")), epoch);
   if (!mount.value("identity", "").empty()) {
-    out << EscapeLine(fmt::format("  identity {} (role {}), security {}", mount.value("identity", ""), mount.value("identity_role", ""),
-                                  mount.value("security", ""))) << "\n";
+    out << EscapeLine(fmt::format("  {} (role {}), security {}", security::DescribeIdentity(mount.value("identity", "")),
+                                  mount.value("identity_role", ""), mount.value("security", ""))) << "\n";
   } else if (mount.value("security", "") == "switching") {
     out << "  no identity: run `cairn join TOKEN` here before security is enforced\n";
   }

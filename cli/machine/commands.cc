@@ -57,7 +57,7 @@ Status NormalizeMachinePath(std::string& path) {
 
 Status NormalizeMachineFlags(MachinePlan& plan) {
   for (std::string& disk : plan.disks) CAIRN_RETURN_IF_ERROR(NormalizeMachinePath(disk));
-  // A shell's pattern also finds this.
+  // A shell pattern such as /srv/* also matches lost+found.
   if (plan.disks.size() > 1)
     std::erase_if(plan.disks, [](const std::string& disk) { return disk.ends_with("/lost+found"); });
   for (std::string* path : {&plan.mount_point, &plan.backup_directory})
@@ -189,8 +189,8 @@ class MachineCommand {
     return Status::Ok();
   }
 
-  // An earlier run may have been killed before it printed them. Another machine shows that it was not, unless
-  // that one came with adopted metadata.
+  // An earlier run may have been killed before it printed the invitations. A second machine proves that they
+  // were printed, unless it came with adopted metadata.
   Result<bool> NeedsInvitations() {
     if (!changes_.steps().empty() || flags_.plan.adopt) return true;
     proto::SecurityRequest request;
@@ -279,19 +279,19 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
           return seconds > 0 && seconds <= 86'400 ? "" : "it must be above 0 and at most a day";
         });
     command->add_flag("--dry-run", flags->dry_run, "Check and show the steps, but change nothing");
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, flags, run, sets_up] {
       MachineCommand running(context, *flags, sets_up);
       running.Report((running.*run)());
     });
     return command;
   };
-  add("init", &MachineCommand::Init, "Found a cluster on this machine, and print how others join")
+  add("init", &MachineCommand::Init, "Create a cluster on this machine, and print how others join")
       ->add_flag("--adopt", flags->plan.adopt, "Take in the single master whose metadata is already here");
   add("join", &MachineCommand::Join, "Set this machine up as master, chunkserver or client")
       ->add_option("token", flags->token,
-                   "From `cairn machine init` or `invite`; - reads it from standard input. A member needs "
-                   "one only for a new role");
+                   "From `cairn machine init` or `invite`; - reads it from standard input. A machine that "
+                   "has joined needs one only for a new role");
   RegisterMachineRegistryCommands(*machine, context);
   add("leave", &MachineCommand::Leave, "Take this machine out of its cluster, and keep its data")
       ->add_flag("--force", flags->force,

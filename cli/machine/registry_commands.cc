@@ -214,7 +214,7 @@ void RegisterMachineRegistryCommands(CLI::App& machine, Context& context) {
   const auto add = [&](const char* name, Status (*run)(const Context&, const RegistryArguments&),
                        const char* help) {
     CLI::App* command = machine.add_subcommand(name, help);
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, run, given] { context.Report(run(context, *given)); });
     return command;
   };

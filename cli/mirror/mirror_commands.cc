@@ -168,7 +168,7 @@ void RegisterMirrorPairCommands(CLI::App& group, Context& context,
     command->add_flag("--compress,!--no-compress", arguments->compress,
                       "Compress file data on the network (the default)");
     command->add_flag("-q,--quiet", arguments->options.quiet, "No progress and no summary");
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, arguments, work] {
       context.compress = arguments->compress;
       const Result<MirrorOptions> options = ParseMirrorOptions(*arguments);
@@ -177,7 +177,7 @@ void RegisterMirrorPairCommands(CLI::App& group, Context& context,
     return command;
   };
   CLI::App* run = add("run", "Keep a volume of another cluster equal to this one", RunMirror);
-  CLI::Option* every = run->add_option("--every", arguments->every, "Between two snapshots")
+  CLI::Option* every = run->add_option("--every", arguments->every, "Time between snapshots")
                            ->type_name("DURATION")
                            ->capture_default_str();
   run->add_flag("--once", arguments->once, "Update the target once, and exit")->excludes(every);
@@ -200,7 +200,7 @@ void RegisterMirrorCommands(CLI::App& app, Context& context) {
   CLI::App* status = group->add_subcommand("status", "Show mirrors, and how far each is behind");
   status->add_option("path", arguments->addresses.path,
                      std::string(kSnapshotVolumeHelp) + "; default: all volumes");
-  status->add_flag("--json", context.json, "For programs");
+  status->add_flag("--json", context.json, "Print JSON");
   status->callback(
       [&context, arguments] { context.Report(RunMirrorStatus(context, arguments->addresses.path)); });
 

@@ -118,7 +118,7 @@ void RegisterQueueCommands(CLI::App& group, Context& context) {
   const auto add = [&](CLI::App& parent, const char* name, const char* help, decltype(&RunQueueSeal) run) {
     CLI::App* command = parent.add_subcommand(name, help);
     command->add_option("path", operands->path, kRecordPathHelp)->required();
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
     return command->callback([&context, operands, run] {
       context.brief_leases = true;
       Sessions sessions(context);

@@ -270,7 +270,7 @@ void AddRsyncOutputFlags(CLI::App& rsync, RsyncArguments& arguments) {
   rsync.add_flag("-P,--progress", arguments.progress, "Show progress every second, also without a terminal");
   rsync.add_flag("--stats", arguments.stats, "Print totals at the end");
   rsync.add_flag("-h,--human-readable", arguments.human,
-                 "With units in those; -h without paths prints this help");
+                 "Print the totals with units; -h without paths prints this help");
   rsync.add_flag("-q,--quiet", arguments.quiet, "No progress and no summary");
   const auto info = [&arguments](const std::string& kinds) {
     for (const std::string& kind : CLI::detail::split(AsciiLower(kinds), ',')) {
@@ -297,7 +297,7 @@ void RegisterRsyncCommand(CLI::App& app, Context& context) {
   AddRsyncChoiceFlags(*rsync, *arguments);
   AddRsyncChangeFlags(*rsync, *arguments);
   AddRsyncOutputFlags(*rsync, *arguments);
-  rsync->add_flag("--json", context.json, "List the changes for programs, one object on each line");
+  rsync->add_flag("--json", context.json, "List the changes as JSON, one object on each line");
   rsync->add_option("--bwlimit", arguments->rate, "Limit for all jobs together, such as 10MB/s (0: none)")
       ->type_name("RATE");
   rsync->add_flag("-z,--compress", context.compress, kCompressHelp);

@@ -103,7 +103,7 @@ void RegisterSnapshotDiffCommand(CLI::App& group, Context& context) {
   diff->add_option("path", options->path, kSnapshotVolumeHelp)->required();
   diff->add_option("from", options->from, "A snapshot")->required();
   diff->add_option("to", options->to, "Another snapshot; default: the volume as it is now");
-  diff->add_flag("--json", context.json, "For programs");
+  diff->add_flag("--json", context.json, "Print JSON");
   diff->callback([&context, options] { context.Report(RunSnapshotDiff(context, *options)); });
 }
 

@@ -119,7 +119,7 @@ void RegisterSnapshotListCommand(CLI::App& group, Context& context) {
   CLI::App* list = group.add_subcommand("list", "Show snapshots, and what removing each would free");
   auto path = std::make_shared<std::optional<std::string>>();
   list->add_option("path", *path, std::string(kSnapshotVolumeHelp) + "; default: all volumes");
-  list->add_flag("--json", context.json, "For programs");
+  list->add_flag("--json", context.json, "Print JSON");
   list->callback([&context, path] { context.Report(RunSnapshotList(context, *path)); });
 }
 

@@ -106,9 +106,9 @@ void RegisterSnapshotScheduleCommand(CLI::App& group, Context& context) {
       command->add_option("--keep", options->keep, "How many of this schedule's snapshots stay");
   every->needs(keep);
   keep->needs(every);
-  command->add_option("--name", options->name, "Of the schedule; default: every-INTERVAL")->needs(every);
+  command->add_option("--name", options->name, "Name of the schedule; default: every-INTERVAL")->needs(every);
   command->add_option("--remove", options->remove, "End this schedule; its snapshots stay")->excludes(every);
-  command->add_flag("--json", context.json, "For programs");
+  command->add_flag("--json", context.json, "Print JSON");
   command->callback([&context, options] { context.Report(RunSnapshotSchedule(context, *options)); });
 }
 

@@ -106,8 +106,8 @@ void RegisterSnapshotCommands(CLI::App& app, Context& context) {
 
   CLI::App* create = group->add_subcommand("create", "Take a snapshot, shown under PATH/.snapshots/NAME");
   create->add_option("path", operands->path, kSnapshotVolumeHelp)->required();
-  create->add_option("name", operands->name, "Of the new snapshot")->required();
-  create->add_flag("--json", context.json, "For programs");
+  create->add_option("name", operands->name, "Name of the new snapshot")->required();
+  create->add_flag("--json", context.json, "Print JSON");
   create->callback([&context, operands] { context.Report(RunSnapshotCreate(context, *operands)); });
 
   RegisterSnapshotListCommand(*group, context);

@@ -261,9 +261,10 @@ void RegisterSnapshotStreamCommands(CLI::App& group, Context& context) {
   const auto arguments = std::make_shared<StreamArguments>();
   CLI::App* send = group.add_subcommand("send", "Write a snapshot, or its changes, as a backup stream");
   send->add_option("path", arguments->path, kSnapshotVolumeHelp)->required();
-  send->add_option("name", arguments->name, "Of the snapshot")->required();
+  send->add_option("name", arguments->name, "Name of the snapshot")->required();
   send->add_option("--from", "Only the changes since this older snapshot")->type_name("BASE");
-  send->add_option("-o,--output", arguments->file, "Instead of standard output")->type_name("FILE");
+  send->add_option("-o,--output", arguments->file, "Write to this file instead of standard output")
+      ->type_name("FILE");
   send->callback([&context, arguments, send] {
     if (send->count("--from") != 0) arguments->base = send->get_option("--from")->as<std::string>();
     context.Report(RunSnapshotSend(context, *arguments));
@@ -272,7 +273,7 @@ void RegisterSnapshotStreamCommands(CLI::App& group, Context& context) {
   CLI::App* receive =
       group.add_subcommand("receive", "Make a volume equal to the snapshot in a backup stream");
   receive->add_option("path", arguments->path, "A volume's root; a missing volume is made")->required();
-  receive->add_option("file", arguments->file, "Instead of standard input");
+  receive->add_option("file", arguments->file, "Read this file instead of standard input");
   receive->add_flag("--force", arguments->force,
                     "Discard changes since the stream's base; with a full stream, all files of the volume");
   receive->add_flag("--dry-run", arguments->dry_run, "Only verify the checksums and the base");
@@ -282,7 +283,7 @@ void RegisterSnapshotStreamCommands(CLI::App& group, Context& context) {
 
   for (CLI::App* command : {send, receive}) {
     command->add_flag("-q,--quiet", arguments->quiet, "No progress and no summary");
-    command->add_flag("--json", context.json, "For programs");
+    command->add_flag("--json", context.json, "Print JSON");
   }
 }
 

@@ -163,7 +163,7 @@ void CapabilityTransport::GiveUp(Queue& queue, Requests::iterator held) {
   ports_.executor.Run([request = std::move(queue.held.extract(held).mapped())] {
     request.done({StatusCode::kResourceExhausted,
                   ToString(request.peer.server) +
-                      " needs a fresh capability, but it or this client does not reach the master"},
+                      " needs a fresh chunk access token, but it or this client does not reach the master"},
                  {}, {});
   });
 }

@@ -18,15 +18,15 @@ using std::chrono::steady_clock;
 
 constexpr int64_t kCommitTimeoutMs = 10'000;
 
-// What is given and then taken away must arrive in this order: nothing overtakes rights that have left
-// already.
+// Waits for commits that widen the mode, so that a later change that narrows it cannot overtake them.
 Status AwaitRights(OpenFile& file, Deadline deadline) CAIRN_REQUIRES(file.mu) {
   while (file.rights_under_way > 0) {
     AboutToWait(Awaited::kMaster);
     file.changed.WaitFor(file.mu, milliseconds(50));
     if (file.rights_under_way == 0) break;
     if (ThreadInterrupted())
-      return Status(StatusCode::kInterrupted, "interrupted while earlier rights are told to the master");
+      return Status(StatusCode::kInterrupted,
+                    "interrupted while an earlier change of mode was sent to the master");
     if (steady_clock::now() >= deadline)
       return Status(StatusCode::kTimeout, "inode " + ToString(file.inode) +
                                               ": the master does not answer an earlier change of its mode");
@@ -73,7 +73,7 @@ void CommitSender::Complete(const FilePtr& file, PendingCommit* commit) {
       file->changed.NotifyAll();
     });
   }
-  // Read since: the master may have been told of that already.
+  // The file may have been read since, and the master may have that newer atime already.
   if (commit->held && commit->held->atime && view)
     commit->held->atime = std::max(*commit->held->atime, view->attr.atime);
 }
@@ -178,8 +178,7 @@ proto::Request CommitSender::CommitRequest(const std::vector<CommitItem>& items)
     commit->set_inode(item.file->inode.value());
     commit->set_lease(item.lease);
     FillCommit(item.commit, commit);
-    // What is cached here is used until the answer comes, if it comes soon: the rest is released after that
-    // (LowerIdle).
+    // Keep a read lease, because the cache is in use until the reply. LowerIdle releases it afterwards.
     commit->set_keep(item.keep == LeaseKind::kWrite                            ? proto::LEASE_WRITE
                      : item.keep == LeaseKind::kRead || !shutdown_->stopping() ? proto::LEASE_READ
                                                                                : proto::LEASE_NONE);

@@ -39,7 +39,7 @@ void LockOps::ReleaseHandleLocks(Handle number, uint64_t flock_owner) {
 }
 
 void LockOps::AbandonLocks() {
-  locks_->Shutdown({StatusCode::kCancelled, "the mount is being taken away"});
+  locks_->Shutdown({StatusCode::kCancelled, "the mount is being unmounted"});
 }
 
 }  // namespace cairn::client

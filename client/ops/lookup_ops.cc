@@ -85,7 +85,7 @@ Result<std::string> LookupOps::ShownPath(InodeId inode) {
   request.mutable_check_within()->set_directory(inode.value());
   request.mutable_check_within()->set_want_path(true);
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(Caller(), std::move(request)));
-  if (!reply.has_bytes()) return Status(StatusCode::kNotSupported, "this master tells no paths");
+  if (!reply.has_bytes()) return Status(StatusCode::kNotSupported, "this master cannot look up paths");
   return DecodeName(reply.bytes().value());
 }
 
@@ -114,7 +114,7 @@ Result<std::vector<DirectoryEntry>> LookupOps::ReadDirectory(const Caller& calle
   proto::ReadDirOp* op = request.mutable_read_dir();
   op->set_inode(inode.value());
   op->set_cursor(cursor);
-  // More than asked for pays only where the rest can be kept.
+  // Prefetch only if the extra entries can be cached.
   const bool keeps = cursor == 0 || cache_->Lease(inode).kind != LeaseKind::kNone;
   const auto wanted = static_cast<uint32_t>(std::min<size_t>(std::max<size_t>(max, 1), kListingMax));
   op->set_max_entries(keeps ? std::max(wanted, kListingPrefetch) : wanted);

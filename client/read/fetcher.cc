@@ -18,7 +18,7 @@ using wire::MessageType;
 constexpr int64_t kSurelyStalledNanos = kNanosPerSecond;
 constexpr int64_t kHedgePollNanos = 20 * kNanosPerMilli;
 constexpr uint32_t kMaxHedges = 2;  // two silent replicas of three must not keep a reader from the third
-// From here on the copies that a read from files saves are worth a map of the chunk.
+// From this size on, a local read saves enough copying to pay for fetching the chunk's map.
 constexpr uint32_t kLocalBytes = 128u << 10;
 constexpr int64_t kLocalTimeoutMs = 1000;  // others are asked before that
 
@@ -252,7 +252,7 @@ void Fetcher::Settle(const FetchRef& fetch) {
   } else if (fetch->reader->failed()) {
     fetch->finished = true;
     fetch->status =
-        fetch->reader->Failure("chunk " + ToString(fetch->chunk) + " at " + ToString(fetch->want));
+        fetch->reader->Failure("chunk " + ToString(fetch->chunk) + " at version " + ToString(fetch->want));
   } else {
     Poll(fetch);
     if (SeemsMoved(*fetch, servers_)) read_monitor_.NotifyAll();

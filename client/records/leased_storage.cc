@@ -123,7 +123,8 @@ Result<std::string> LeasedStorage::Read(uint64_t offset, size_t length) {
 Status LeasedStorage::Submit(uint64_t offset, std::string_view bytes) {
   std::shared_lock shared(file_->write_mu, std::defer_lock);
   CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
-  if (!credit_->Spend(offset, bytes.size())) return {StatusCode::kQuotaExceeded, "no credit for the records"};
+  if (!credit_->Spend(offset, bytes.size()))
+    return {StatusCode::kQuotaExceeded, "no quota was granted for the records"};
   CAIRN_RETURN_IF_ERROR(UnderSameLease(Status::Ok()));
   CAIRN_RETURN_IF_ERROR(file_->data->WriteWhole(offset, std::as_bytes(std::span(bytes)),
                                                 WallTime(*parts_.clock), /*call=*/nullptr));

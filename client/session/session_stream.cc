@@ -201,7 +201,7 @@ Status Session::Handshake(const std::shared_ptr<MasterStream>& stream, const std
     lapse_expected = paused_ && reply.rejected_claims().empty() && reply.lost_locks().empty();
   }
   if (reply.lapse() != 0 && reply.lapse() != lapse_ && !lapse_expected) {
-    CAIRN_LOG(Warning, "the session had lapsed and goes on; {} of {} leases and {} of {} locks were lost", reply.rejected_claims_size(),
+    CAIRN_LOG(Warning, "the session resumed after its lease had expired; {} of {} leases and {} of {} locks were lost", reply.rejected_claims_size(),
               hello->claims_size(), reply.lost_locks_size(), hello->locks_size());
   }
   lapse_ = reply.lapse();

@@ -40,7 +40,7 @@ LeaseCloser::LeaseCloser(const FileDataOptions& options, Transport& transport, S
       sealer_(sealer),
       stalls_(stalls) {}
 
-// One step at the members: the seals go right behind what is still to be written.
+// Takes one round trip: the seals are pipelined behind the remaining writes.
 Result<PendingCommit> LeaseCloser::FlushAndSeal(const std::function<void(uint64_t dirty)>& progress) {
   CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
   const uint64_t attachment = lease_.attachment();
@@ -86,7 +86,7 @@ void LeaseCloser::StartSeals() {
   sealer_.SendSeals(indexes);
 }
 
-// Every begun chunk is sealed: what is to be recorded, and from now on the chunks are only read here.
+// Once every begun chunk is sealed: queues the seals for the commit, and makes the chunks read-only here.
 void LeaseCloser::FinishSeals() {
   for (auto& [index, chunk] : chunks_) {
     if (!chunk.writable_under(lease_.epoch())) continue;
@@ -109,8 +109,7 @@ void LeaseCloser::FinishSeals() {
   }
 }
 
-// What did not answer in time is not waited for again the next few times: a file that changes hands all the
-// time would be held up at each of them.
+// Late replicas are not awaited for a while, or they would delay every hand-over of a contended file.
 void LeaseCloser::NoteLateSeals() {
   for (const auto& [index, chunk] : chunks_) {
     if (chunk.writer == nullptr || !chunk.writer->sealed()) continue;
@@ -174,7 +173,7 @@ Status LeaseCloser::WaitSealed(uint64_t attachment, const std::function<void(uin
     if (flushed) {
       if (const std::optional<Status> outcome = SealTimeout(flushed_since, &progress_ns)) return *outcome;
     }
-    if (monitor_.Wait(now + kNanosPerSecond)) return Interruption("the seal of the file's chunks");
+    if (monitor_.Wait(now + kNanosPerSecond)) return Interruption("the file's chunks to be sealed");
   }
 }
 

@@ -79,7 +79,7 @@ void Membership::ReportDrops(ChunkState& chunk) {
   if (drops.empty()) return RepeatDrops(chunk);
   counters_.dropped_members += drops.size();
   for (const MemberProblem& drop : drops) {
-    // One that says nothing is not slow but away, and taken back as soon as it answers.
+    // A silent server is down rather than slow, and rejoins as soon as it answers.
     const bool goes_on = answered_ns_.Find(drop.server) > monitor_.Now() - kAwayNanos;
     if (drop.status.code() == StatusCode::kResourceExhausted && goes_on)
       servers_.laggards().LeftOut(drop.server, monitor_.Now());
@@ -115,7 +115,7 @@ void Membership::ApplyConfiguration(ChunkState& chunk, const ChunkPlace& place) 
     return lease_.Lose(applied);
   }
   ++counters_.reconfigurations;
-  CAIRN_LOG(Info, "inode {}: chunk {} goes on in epoch {} with {} members", ToString(inode_),
+  CAIRN_LOG(Info, "inode {}: chunk {} goes on in epoch {} with {} replicas", ToString(inode_),
             ToString(place.chunk), ToString(place.config.epoch), place.config.members.size());
   layout_.RecordConfiguration(chunk.index, place);
   chunk.broken.clear();
@@ -207,8 +207,7 @@ void Membership::NoteMovement(ChunkState& chunk, int64_t now) {
   }
 }
 
-// A chunk makes no progress: members that owe an answer and say nothing are given up while there is still
-// time to find others.
+// For a stalled chunk: drops silent replicas while there is still time to replace them.
 void Membership::DropSilent(ChunkState& chunk, int64_t now) {
   const int64_t limit = PatienceNanos(options_) / 3;
   if (chunk.waiting_since_ns == 0 || stalls_.Waited(chunk.progress_ns(), now) < limit) return;

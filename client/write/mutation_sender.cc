@@ -31,7 +31,7 @@ bool NeedsBytes(MessageType type, StatusCode code) {
          (type == MessageType::kMutateRelayed && code == StatusCode::kCorrupt);
 }
 
-// The carrier is there and says that it has not got the stamp (any more).
+// The server answered that it does not have the requested version.
 bool SaysGone(StatusCode code) {
   return code == StatusCode::kStaleReplica || code == StatusCode::kUnknownChunk ||
          code == StatusCode::kDeleted;
@@ -191,7 +191,7 @@ void MutationSender::OnMutateDone(ChunkId id, const replication::ChunkWriter::Se
                                   std::span<const std::byte> meta) {
   const auto& [server, epoch, seq, begin] = send;
   Result<wire::MutateReply> reply = transport.ok() ? wire::DecodeMutateReply(meta) : transport;
-  // Those who wait are woken without the lock, which they take first. (The caller keeps this file alive.)
+  // Wakes waiters after the lock is released, since they need it. The caller keeps this file alive.
   struct Wake {
     FileMonitor& monitor;
     bool wanted = false;
@@ -204,14 +204,12 @@ void MutationSender::OnMutateDone(ChunkId id, const replication::ChunkWriter::Se
   if (monitor_.shut_down()) return;
   ChunkState* chunk = chunks_.FindById(id);
   if (chunk == nullptr || chunk->writer == nullptr || chunk->writer->config().epoch != epoch) return;
-  // Refusals of what was sent before it was taken back mean nothing: something in front of it may have been
-  // lost.
+  // Ignore the refusal of a send that is being repeated: an earlier mutation may have been lost.
   const bool applied = reply.ok() && reply->status.ok();
   if (!applied && chunk->sends_taken_back.Find(server).value_or(0) != taken_back) return;
   const int64_t now = monitor_.Now();
   if (reply.ok() && NeedsBytes(type, reply->status.code())) {
-    // It does not have the bytes any more, and refuses what was sent behind: from here on once more, with the
-    // bytes.
+    // The server has lost the payload and refuses later mutations. Resend from here, with the bytes.
     if (type == MessageType::kMutateRelayed) {
       ++counters_.relay_fallbacks;
     } else if (chunk->log.Keeps(seq)) {
@@ -223,8 +221,7 @@ void MutationSender::OnMutateDone(ChunkId id, const replication::ChunkWriter::Se
   } else if (reply.ok()) {
     membership_.NoteAnswer(*chunk, server, now);
     chunk->writer->OnMutateReply(server, epoch, seq, reply->status, reply->info);
-    // Answers to what had been sent before go on to arrive; what was lost is sent again by the tick all the
-    // same.
+    // Late replies to earlier sends do not prove that nothing was lost, so the tick must still resend.
     const auto broken = chunk->broken.find(server);
     if (broken != chunk->broken.end() &&
         (broken->second.retrying || chunk->writer->acked_seq(server) == chunk->writer->last_seq())) {
@@ -233,7 +230,7 @@ void MutationSender::OnMutateDone(ChunkId id, const replication::ChunkWriter::Se
     }
   } else if (!transport.ok() && IsBrokenConnection(transport.code())) {
     auto [broken, first] = chunk->broken.try_emplace(server);
-    // A link that takes no more for now is not broken: no patience is lost with it.
+    // A congested link is not broken, so restart its timeout.
     if (first || transport.code() == StatusCode::kResourceExhausted) broken->second.since_ns = now;
     broken->second.retry_at_ns = now + kReconnectNanos;
     broken->second.retrying = false;
@@ -281,12 +278,13 @@ void MutationSender::OnStagedFetched(const std::shared_ptr<StagedPiece>& piece, 
     status = wire::CheckReadReply(piece->source, piece->source_offset, piece->length, *reply, data.bytes);
   const uint64_t skip = status.ok() ? piece->source_offset - reply->offset : 0;
   if (status.ok() && (reply->stamp.seq != piece->stamp.seq || data.size() < skip + piece->length))
-    status = Status(StatusCode::kStaleReplica, "it answered with another stamp or less than was staged");
+    status =
+        Status(StatusCode::kStaleReplica, "it answered with a different version, or less than was staged");
   if (status.ok()) {
     data.bytes = data.bytes.subspan(skip, piece->length);
     // `checksums` does not change any more once the mutation is in the log.
     if (FirstBadBlock(piece->chunk, piece->offset, data.bytes, piece->checksums) >= 0)
-      status = Status(StatusCode::kCorrupt, "it answered with other bytes than the members staged");
+      status = Status(StatusCode::kCorrupt, "it answered with other bytes than the other replicas staged");
   }
   const FileLock lock(monitor_);
   piece->fetching = false;

@@ -15,7 +15,7 @@ constexpr int64_t kProbeNanos = 200 * kNanosPerMilli;
 constexpr int64_t kTakeBackRefusedNanos = 500 * kNanosPerMilli;
 constexpr int64_t kAskAgainMs = 300;
 
-// The master may be at it, or begin with it.
+// After these errors the master may still carry out the request.
 bool OutcomeUnknown(StatusCode code) {
   return code == StatusCode::kUnavailable || code == StatusCode::kTimeout || code == StatusCode::kInterrupted;
 }
@@ -122,10 +122,10 @@ void TakeBack::OnTakeBackAnswer(const TakeBackRequest& request, const Result<Chu
     if (place.ok()) {
       membership_.ApplyConfiguration(*chunk, *place);  // unless the master's notice was quicker
     } else {
-      CAIRN_LOG(Debug, "inode {}: {} is not back in chunk {}: {}", ToString(inode_), ToString(request.server),
-                ToString(request.chunk), place.status().ToString());
+      CAIRN_LOG(Debug, "inode {}: {} could not rejoin chunk {}: {}", ToString(inode_),
+                ToString(request.server), ToString(request.chunk), place.status().ToString());
     }
-    // An attempt that was given up may have fenced everybody: then this asks for help.
+    // An abandoned attempt may have fenced all replicas. Settle then asks the master for a new epoch.
     if (chunk->writer != nullptr) events_.Settle(*chunk);
   }
   monitor_.NotifyAll();

@@ -81,7 +81,7 @@ Status WriteFailures::Describe(const ChunkState& chunk) const {
   if (MemberIsFull(chunk)) code = StatusCode::kNoSpace;
   if (chunk.writer->dropped().empty() &&
       !chunk.last_drop.ok()) {  // just reconfigured: nobody had time to refuse again
-    message += "; before the last change of members: " + chunk.last_drop.message();
+    message += "; before the last change of the replica set: " + chunk.last_drop.message();
     if (chunk.last_drop.code() == StatusCode::kNoSpace) code = StatusCode::kNoSpace;
   }
   return Status(code, std::move(message));
@@ -127,8 +127,7 @@ void WriteFailures::Note(ChunkState& chunk, const Status& status) {
 }
 
 void WriteFailures::NoteDataLost() {
-  // Why it could not be written (disks are full, for example) says more than that it is gone, and may not
-  // have been told yet.
+  // Include the cause, such as full disks, which may not have been reported yet.
   const bool known = !chunks_.failed().empty();
   const std::string lost = "the lease was lost with " + std::to_string(budget_.dirty_bytes()) +
                            " buffered bytes that the write quorum had not confirmed";

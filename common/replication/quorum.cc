@@ -33,16 +33,16 @@ Status ValidatePolicy(uint32_t replicas, uint32_t write_quorum) {
 
 Status ValidateConfiguration(const Configuration& config) {
   CAIRN_RETURN_IF_ERROR(ValidatePolicy(ReplicaCount(config), config.write_quorum));
-  if (config.epoch == Epoch{}) return {StatusCode::kInvalidArgument, "a configuration needs an epoch"};
+  if (config.epoch == Epoch{}) return {StatusCode::kInvalidArgument, "a replica set needs an epoch"};
   if (config.base.epoch >= config.epoch) {
     return {StatusCode::kInvalidArgument,
             "base " + ToString(config.base) + " is not below epoch " + ToString(config.epoch)};
   }
   std::vector<ServerId> members = config.members;
   std::sort(members.begin(), members.end());
-  if (members.front() == ServerId{}) return {StatusCode::kInvalidArgument, "server 0 cannot be a member"};
+  if (members.front() == ServerId{}) return {StatusCode::kInvalidArgument, "server 0 cannot have a replica"};
   if (std::adjacent_find(members.begin(), members.end()) != members.end()) {
-    return {StatusCode::kInvalidArgument, "a server is listed twice as a member"};
+    return {StatusCode::kInvalidArgument, "a server is listed twice in a replica set"};
   }
   return Status::Ok();
 }

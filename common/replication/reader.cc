@@ -105,7 +105,7 @@ Status ReplicaReader::Failure(std::string_view what) const {
   CAIRN_CHECK(failed(), "a read that has not failed has no failure");
   if (order_.empty()) {
     return {StatusCode::kUnavailable,
-            "read of " + std::string(what) + " failed: no member is known to carry it"};
+            "read of " + std::string(what) + " failed: no replica is known to be up to date"};
   }
   StatusCode code = StatusCode::kStaleReplica;
   for (const MemberProblem& problem : problems_) {
@@ -116,8 +116,8 @@ Status ReplicaReader::Failure(std::string_view what) const {
       code = StatusCode::kUnavailable;
     }
   }
-  return {code, "read of " + std::string(what) + " failed: none of " + std::to_string(problems_.size()) +
-                    " carriers delivered (" + DescribeProblems(problems_) + ")"};
+  return {code, "read of " + std::string(what) + " failed: none of the " + std::to_string(problems_.size()) +
+                    " up-to-date replicas could be read (" + DescribeProblems(problems_) + ")"};
 }
 
 }  // namespace cairn::replication

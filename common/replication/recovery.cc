@@ -94,8 +94,8 @@ void Reconfiguration::OnFenceReply(ServerId server, const Status& status, const 
   if (!late) return TryToChooseBase();
   if (info.accepted == base_ && member->in_new && !info.corrupt) return SendBegin(*member);
   // Who has begun under e' is at the damaged base: a lower one needs another epoch, or stamps would repeat.
-  Fail(Status(StatusCode::kUnavailable, ToString(server) + " answers now, at " + ToString(info.accepted) + ", and the base " +
-                                            ToString(base_) + " has damaged blocks wherever it is"));
+  Fail(Status(StatusCode::kUnavailable, ToString(server) + " answers now, with version " + ToString(info.accepted) + ", and the chosen version " +
+                                            ToString(base_) + " has damaged blocks in every replica"));
 }
 
 // Whether the answer tells all that the member ever confirmed above `base`. See the header for amnesic ones.
@@ -207,8 +207,8 @@ void Reconfiguration::TryToChooseBase() {
   if (!quorum_voted && !everybody_answered && !operator_decides && !later_ones_speak) return;
   if (const Member* later = LaterThan(reached); later != nullptr && !with_outside_) {
     damaged_ = true;
-    damage_ = ToString(later->server) + " is at " + ToString(later->info.accepted) + ", written after all that is on record, and " +
-              std::to_string(ReadQuorum(input_.old)) + " servers have to say what came last";
+    damage_ = ToString(later->server) + " is at " + ToString(later->info.accepted) + ", which is newer than the master's record, and " +
+              std::to_string(ReadQuorum(input_.old)) + " servers must answer to determine the newest version";
     return;
   }
   const Member* best = Best(false);
@@ -285,7 +285,7 @@ bool Reconfiguration::NothingAcknowledgedAbove(Stamp stamp) const {
 bool Reconfiguration::RecordAllows(Stamp base) {
   if (input_.accept_loss || !input_.rules.Hold(Rule::kNeverBelowRecord)) return true;
   if (base < input_.durable) {
-    damage_ = "the best replica that answered is at " + ToString(base) + ", below the fsynced " +
+    damage_ = "the best replica that answered is at version " + ToString(base) + ", below the fsynced " +
               ToString(input_.durable);
     return false;
   }
@@ -298,9 +298,9 @@ bool Reconfiguration::RecordAllows(Stamp base) {
     if (amnesic || (member.lost && member.fence != Ask::kAnswered)) ++forgetful;
   }
   if (forgetful >= input_.old.write_quorum) return true;
-  damage_ = "the best replica that answered is at " + ToString(base) + ", below the recorded " +
+  damage_ = "the best replica that answered is at version " + ToString(base) + ", below the recorded " +
             ToString(recorded) + ", and only " + std::to_string(forgetful) +
-            " members lost power or are declared lost (" + std::to_string(input_.old.write_quorum) +
+            " servers lost power or are declared lost (" + std::to_string(input_.old.write_quorum) +
             " would explain it)";
   return false;
 }
@@ -489,7 +489,7 @@ void Reconfiguration::RequireQuorumOnly() {
 
 // Those who had it lost their disks or their power since the fence. Asking again would not end.
 void Reconfiguration::FailForLostBase(ServerId told_by, const Status& status) {
-  Fail(Status(StatusCode::kUnavailable, "the base " + ToString(base_) + " is no longer where it was (" + ToString(told_by) + ": " + status.message() + ")"));
+  Fail(Status(StatusCode::kUnavailable, "version " + ToString(base_) + " is no longer on the server that had it (" + ToString(told_by) + ": " + status.message() + ")"));
 }
 
 void Reconfiguration::Fail(Status status) {
@@ -589,7 +589,7 @@ Copies Reconfiguration::BestCopies() const {
 
 std::string Reconfiguration::WaitReason() const {
   if (phase_ == Phase::kFailed || phase_ == Phase::kNeverWritten || phase_ == Phase::kActive) return {};
-  if (phase_ == Phase::kActivating) return "the new configuration is being recorded";
+  if (phase_ == Phase::kActivating) return "the new replica set is being recorded";
   std::vector<MemberProblem> missing;
   uint32_t have = 0;
   const Stamp reached = BestSoFar();
@@ -613,11 +613,11 @@ std::string Reconfiguration::WaitReason() const {
   }
   if (phase_ == Phase::kFencing) {
     std::string reason = std::to_string(have) + " of the " + std::to_string(ReadQuorum(input_.old)) +
-                         " answers required from the members of epoch " + ToString(input_.old.epoch);
+                         " answers required from the replicas of epoch " + ToString(input_.old.epoch);
     if (damaged_) reason = damage_ + "; " + reason;
     return missing.empty() ? reason : reason + "; waiting for " + DescribeProblems(missing);
   }
-  return std::to_string(have) + " of the " + std::to_string(Required()) + " members required are at " +
+  return std::to_string(have) + " of the " + std::to_string(Required()) + " replicas required are at version " +
          ToString(Target()) + "; waiting for " + DescribeProblems(missing);
 }
 

@@ -14,7 +14,7 @@ Verdict Refuse(StatusCode code, std::string message) {
 }
 
 Verdict RefuseFenced(const ReplicaState& state, Epoch epoch) {
-  return Refuse(StatusCode::kFenced, "epoch " + ToString(epoch) + " is below the promise of epoch " +
+  return Refuse(StatusCode::kFenced, "epoch " + ToString(epoch) + " is below the promised epoch " +
                                          ToString(state.promised) + " (accepted " + ToString(state.accepted) +
                                          ")");
 }
@@ -80,7 +80,7 @@ Verdict CheckBegin(const ReplicaState& state, Epoch epoch, Stamp base, const Rul
   if (state.accepted.epoch == epoch && state.accepted.seq >= base.seq) return Duplicate(state);
   if (state.accepted != base && rules.Hold(Rule::kBeginChecksBase)) {
     return Refuse(StatusCode::kStaleReplica, "begin of epoch " + ToString(epoch) + " on " + ToString(base) +
-                                                 " refused: this replica is at " + ToString(state.accepted));
+                                                 " refused: this replica is at version " + ToString(state.accepted));
   }
   const Stamp result{epoch, base.seq};
   if (BlockedBySync(state, result, rules)) {
@@ -111,7 +111,7 @@ Verdict CheckMutation(const ReplicaState& state, const Mutation& mutation, const
   }
   if (next.accepted.epoch != mutation.epoch) {
     return Refuse(StatusCode::kStaleReplica, "epoch " + ToString(mutation.epoch) +
-                                                 " is not open here: this replica is at " +
+                                                 " is not open here: this replica is at version " +
                                                  ToString(next.accepted));
   }
   if (mutation.seq <= next.accepted.seq && rules.Hold(Rule::kDuplicateIsHarmless)) return Duplicate(state);
@@ -145,7 +145,7 @@ Verdict CheckSeal(const ReplicaState& state, Stamp stamp, const Rules& rules) {
   if (stamp.epoch < state.promised && rules.Hold(Rule::kEpochFence)) return RefuseFenced(state, stamp.epoch);
   if (state.accepted != stamp) {
     return Refuse(StatusCode::kStaleReplica,
-                  "seal at " + ToString(stamp) + " refused: this replica is at " + ToString(state.accepted));
+                  "seal at " + ToString(stamp) + " refused: this replica is at version " + ToString(state.accepted));
   }
   if (state.sealed >= stamp.epoch) return Duplicate(state);
   ReplicaState next = state;
@@ -228,7 +228,7 @@ Status CheckRead(const ReplicaState& state, Stamp want, bool exact, const Rules&
       exact ? state.accepted == want : state.accepted.epoch == want.epoch && state.accepted.seq >= want.seq;
   if (matches || !rules.Hold(Rule::kReadNamesStamp)) return Status::Ok();
   return {StatusCode::kStaleReplica, "read at " + std::string(exact ? "exactly " : "or after ") +
-                                         ToString(want) + " refused: this replica is at " +
+                                         ToString(want) + " refused: this replica is at version " +
                                          ToString(state.accepted)};
 }
 

@@ -266,7 +266,7 @@ Status ChunkWriter::QuorumError(std::string_view what) const {
 Status ChunkWriter::Reconfigure(Configuration config) {
   CAIRN_RETURN_IF_ERROR(ValidateConfiguration(config));
   if (config.epoch <= options_.config.epoch) {
-    return {StatusCode::kFailedPrecondition, "configuration of epoch " + ToString(config.epoch) +
+    return {StatusCode::kFailedPrecondition, "replica set of epoch " + ToString(config.epoch) +
                                                  " is not newer than epoch " +
                                                  ToString(options_.config.epoch)};
   }

@@ -27,6 +27,13 @@ std::string_view ModeName(Mode mode) {
   return mode == Mode::kSwitching ? "switching" : "enforced";
 }
 
+std::string DescribeIdentity(const std::string& name) {
+  constexpr std::string_view kLocal = "local:";
+  if (!name.starts_with(kLocal)) return "identity " + name;
+  const std::string uid = name.substr(kLocal.size());
+  return "identity " + name + " (" + (uid == "0" ? "root" : "uid " + uid) + " on the master's machine)";
+}
+
 std::string Describe(const Principal& principal) {
   if (principal.anonymous()) return "an anonymous peer";
   if (principal.role == Role::kMaster) return "a master";

@@ -51,5 +51,7 @@ std::optional<Role> ParseRole(std::string_view name);
 std::string_view ModeName(Mode mode);  // "open", "switching" or "enforced"
 // "host 17", "local:1600", "a master", "an anonymous peer".
 std::string Describe(const Principal& principal);
+// For messages: "identity web1", "identity local:0 (root on the master's machine)".
+std::string DescribeIdentity(const std::string& name);
 
 }  // namespace cairn::security

@@ -38,7 +38,7 @@ bool ServesS3(const security::Principal& peer, const Rights& rights) {
 Status CheckServesS3(const security::Principal& peer, const Rights& rights) {
   if (ServesS3(peer, rights) || peer.anonymous()) return Status::Ok();
   return {StatusCode::kAccessDenied,
-          "identity " + rights.name +
+          security::DescribeIdentity(rights.name) +
               " may not serve S3: join with a token from `cairn token create --role gateway`"};
 }
 

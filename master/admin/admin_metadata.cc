@@ -84,10 +84,10 @@ void MetadataAdmin::AddMetadataStatus(proto::StatusResponse* response) {
         "chunkservers of cluster " + gate.other_cluster().ToString() +
         " were refused, because this master began a new cluster on an empty data "
         "directory: start it on the right one, or restore a backup. If it was meant to join "
-        "another master, see \"From one master to several\" in docs/operations/upgrades.md");
+        "another master, see \"From one master to several\" in docs/operations/install-by-hand.md");
   }
   if (gate.open()) return;
-  // That the servers are down and chunks lack copies only follows from it.
+  // Replace the other reasons: servers look down and chunks lack replicas only because the gate is closed.
   response->set_health("unavailable");
   response->clear_reasons();
   response->add_reasons(status->history_detail());

@@ -171,7 +171,7 @@ Result<std::string> SecurityAdmin::Change(const Request& request, Response* resp
       return SetMode(security::Mode::kSwitching, request);
     case Request::ROTATE_KEYS: {
       deps_.capability_keys.Rotate();
-      std::string outcome = "the capability keys are rotated";
+      std::string outcome = "the keys that sign chunk access tokens are rotated";
       deps_.events.Add(Severity::kInfo, "security.keys-rotated", outcome, {.by = request.operator_()});
       return outcome;
     }

@@ -296,7 +296,7 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     if (count == 0) return;
     response->add_reasons(std::to_string(count) + text);
   };
-  reason(repair.damaged, " chunks are damaged and wait for members that hold their data (cairn loss list)");
+  reason(repair.damaged, " chunks are damaged and wait for servers that have their data (cairn loss list)");
   reason(repair.below_quorum, " chunks have fewer current copies than their write quorum (cairn loss list names what cannot be repaired)");
   reason(repair.below_policy, " chunks have fewer current copies than their policy asks for");
   reason(repair.against_domain, " chunks violate their policy's failure domain (cairn fsck lists them)");

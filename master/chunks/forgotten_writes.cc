@@ -438,7 +438,7 @@ void ForgottenWrites::ForgetReplicas(ChunkId chunk) {
 std::optional<ForgottenWrites::Doubt> ForgottenWrites::AboutForm(ChunkId chunk) {
   const auto since_ns = deps_.forms.PendingSince(chunk);
   if (!since_ns) return std::nullopt;
-  return Doubt{"a backup was restored, and chunk " + ToString(chunk) + " was cooled or warmed since; see `cairn status`",
+  return Doubt{"a backup was restored, and chunk " + ToString(chunk) + " was converted to or from erasure coding since; see `cairn status`",
                std::max(*since_ns, DecidesSince())};
 }
 
@@ -486,7 +486,7 @@ void ForgottenWrites::Tick() {
   deciding_.clear();
   answered_early_.clear();
   Store();
-  CAIRN_LOG(Info, "all chunkservers said what was written before the master lost power, and it is on record");
+  CAIRN_LOG(Info, "all chunkservers have reported the writes from before the master's power cut");
 }
 
 void ForgottenWrites::Resolve(ChunkId chunk, const proto::ChunkRecord& record, ServerId ahead, Newer* newer) {
@@ -504,7 +504,7 @@ void ForgottenWrites::Resolve(ChunkId chunk, const proto::ChunkRecord& record, S
   request.chunk = chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;
   request.reason = ToString(ahead) + " has " + ToString(accepted) + ", newer than the record" +
-                   (accepted.epoch.value() < record.decided_below() ? ", on which others had decided before" : "");
+                   (accepted.epoch.value() < record.decided_below() ? ", which was recovered without that server" : "");
   deps_.reconfigurations.Start(std::move(request), nullptr);
 }
 

@@ -171,7 +171,7 @@ bool ForkAdoption::Adopt(const Holders& holders) {
               result.reply.status().message());
     return true;
   }
-  CAIRN_LOG(Info, "inode {} adopts chunk {}, which was forked after the backup", ToString(inode),
+  CAIRN_LOG(Info, "inode {} adopts chunk {}, which was copied on write after the backup", ToString(inode),
             ToString(newest.chunk));
   deps_.reconfigurations.HoldWriters(inode, deps_.pipeline.log_index());
   deps_.report.OnAdopted(inode,

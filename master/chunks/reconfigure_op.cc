@@ -143,7 +143,7 @@ bool ReconfigureOp::MustWaitForServers(const proto::ChunkRecord& record) {
   if (up == 0 || up >= record.write_quorum()) return false;
   const uint32_t needed = deps_.chooser.NextWriteQuorum(record);
   if (up >= needed || ReplaceUnusable(record, members, {})) return false;
-  others_ = std::to_string(up) + " of the " + std::to_string(needed) + " members required are up, and no other server can take a copy";
+  others_ = std::to_string(up) + " of the " + std::to_string(needed) + " servers required are up, and no other server can take a copy";
   ArmRetry();
   return true;
 }
@@ -269,7 +269,7 @@ bool ReconfigureOp::Begin() {
   }
   deps_.history.Add(
       request_.chunk, deps_.time.wall(),
-      "configuration procedure under epoch " + ToString(input.epoch) + " for " + Names(input.members) + ": " + request_.reason);
+      "changing the replica set in epoch " + ToString(input.epoch) + " for " + Names(input.members) + ": " + request_.reason);
   concerned_.insert(input.old.members.begin(), input.old.members.end());
   concerned_.insert(input.outside.begin(), input.outside.end());
   procedure_ = std::make_unique<Reconfiguration>(std::move(input));
@@ -583,8 +583,8 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
     return;
   }
   deps_.history.Add(request_.chunk, deps_.time.wall(),
-                    "configuration " + ToString(activate.config.epoch) + " of " + Names(activate.config.members) +
-                        " is active at " + ToString(activate.stamp) + ", carried by " + Names(activate.carriers));
+                    "epoch " + ToString(activate.config.epoch) + " with replicas on " + Names(activate.config.members) +
+                        " is active at version " + ToString(activate.stamp) + ", up to date on " + Names(activate.carriers));
   const InodeId inode(record->inode());
   if (activate.config.base.seq < record->sealed().seq() && !procedure_->input().accept_loss) {
     deps_.events.Add(Severity::kWarning, "chunk.rolled-back",

@@ -63,7 +63,7 @@ Status Warmer::Start(ChunkId chunk, Purpose purpose, Converted done) {
   }
   job->record = ChunkRecordOf(deps_.pipeline.reader(), chunk).value_or(proto::ChunkRecord());
   if (!IsCoded(job->record) || jobs_.size() >= kMaxWarmings)
-    return {StatusCode::kConflict, "it cannot be warmed now; try again"};
+    return {StatusCode::kConflict, "it cannot be converted to replicas now; try again"};
   CAIRN_RETURN_IF_ERROR(deps_.forms.CheckUndisputed(chunk, job->record));
   CAIRN_RETURN_IF_ERROR(ChooseMembers(*job));
   jobs_[chunk] = job;

@@ -15,8 +15,8 @@ namespace cairn::master {
 Status CheckChunkserver(const MetaReader& meta, const security::Principal& peer) {
   CAIRN_ASSIGN_OR_RETURN(const Rights rights, RightsOf(meta, peer));
   if (peer.anonymous() || peer.role == security::Role::kChunkserver) return Status::Ok();
-  return {StatusCode::kAccessDenied,
-          "identity " + rights.name + " is not a chunkserver's; join with a token of role chunkserver"};
+  return {StatusCode::kAccessDenied, security::DescribeIdentity(rights.name) +
+                                         " is not a chunkserver's; join with a token of role chunkserver"};
 }
 
 void ServerAccess::Start() {

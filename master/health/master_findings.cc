@@ -28,7 +28,8 @@ void JudgeMaster(const proto::MasterStatus& master, proto::MasterGroupStatus* gr
   } else if (master.role() == "blocked") {
     group->add_reasons(WithCause(who + " cannot follow the log", master.detail()));
   } else if (master.role() == "seeding") {
-    group->add_warnings(WithCause(who + " is seeding and cannot take over yet", master.detail()));
+    group->add_warnings(
+        WithCause(who + " is still copying the metadata and cannot take over yet", master.detail()));
   } else if (master.role() == "standby" && master.lag_ms() >= kStandbyLagWarningMs) {
     group->add_warnings(fmt::format("{} is {} s ({} log entries) behind: check its disk and its network", who,
                                     master.lag_ms() / 1000, master.lag_entries()));

@@ -99,7 +99,7 @@ void EffectDispatcher::UpdateChunks(const Effects& effects) {
     deps_.history.Add(chunk, deps_.time.wall(), "damaged: " + (record ? record->detail() : std::string()));
     deps_.events.Add(
         Severity::kError, "chunk.damaged",
-        "chunk " + ToString(chunk) + " waits for its members: " + (record ? record->detail() : ""),
+        "chunk " + ToString(chunk) + " is waiting for replicas: " + (record ? record->detail() : ""),
         {.chunk = chunk, .inode = InodeId(record ? record->inode() : 0)});
   }
   for (ChunkId chunk : effects.chunks_sealed) {

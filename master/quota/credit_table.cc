@@ -107,10 +107,10 @@ void CreditTable::NoteGrowth(InodeId file, SessionId session) {
   const bool overdrew =
       credit.grown_bytes > credit.granted_bytes && RoomIn(credit.quotas, kOverdraftBytes).bytes == 0;
   if (overdrew && writer != nullptr && writer->asks_for_credit && !std::exchange(writer->overdrawn, true)) {
-    CAIRN_LOG(
-        Warning,
-        "session {} wrote {} bytes to inode {} with a credit of {}: it gets no new chunks below full quotas",
-        writer->id.value(), credit.grown_bytes, file.value(), credit.granted_bytes);
+    CAIRN_LOG(Warning,
+              "session {} wrote {} bytes to inode {} with a quota grant of {}: it gets no new chunks below "
+              "full quotas",
+              writer->id.value(), credit.grown_bytes, file.value(), credit.granted_bytes);
   }
   Put(file, std::move(credit));
 }

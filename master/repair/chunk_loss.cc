@@ -59,8 +59,9 @@ std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRec
 
   if (survival.readable()) {
     if (facts.seal_is_last || up >= ReadQuorumOf(record)) return std::nullopt;
-    return ChunkLoss{LossKind::kUndecided,
-                     "the master's metadata may lack the last writes, and too few members are up to tell"};
+    return ChunkLoss{
+        LossKind::kUndecided,
+        "the master's metadata may lack the last writes, and too few of the chunk's servers are up to tell"};
   }
   if (!survival.gone()) {
     if (!lacks_blocks) return std::nullopt;
@@ -69,7 +70,7 @@ std::optional<ChunkLoss> LossFinder::LossOf(ChunkId chunk, const proto::ChunkRec
   if (count(ReplicaCondition::kStale) > 0) {
     return ChunkLoss{LossKind::kStaleCopies, "every copy that can be reached lacks the last writes"};
   }
-  return ChunkLoss{LossKind::kNoCopy, "no member that is up has a copy"};
+  return ChunkLoss{LossKind::kNoCopy, "no server that is up has a copy"};
 }
 
 }  // namespace cairn::master

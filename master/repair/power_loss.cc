@@ -46,7 +46,7 @@ void PowerLossRecovery::Start(ChunkId chunk, const proto::ChunkRecord& record) {
   ReconfigureRequest request;
   request.chunk = chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;
-  request.reason = "no member has " + ToString(FromProto(record.sealed())) + ", which was never fsynced";
+  request.reason = "no replica has version " + ToString(FromProto(record.sealed())) + ", which was never fsynced";
   running_[chunk] = deps_.time.now();
   deps_.reconfigurations.Start(std::move(request), [this, chunk](const Status&) { running_.erase(chunk); });
 }

@@ -289,7 +289,7 @@ bool RepairManager::ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& rec
   ReconfigureRequest request;
   request.chunk = chunk;
   request.purpose = replication::ReconfigurePurpose::kRepair;
-  request.reason = record.state() == proto::CHUNK_DAMAGED ? "damaged: waits for members that hold its data"
+  request.reason = record.state() == proto::CHUNK_DAMAGED ? "damaged: waits for servers that have its data"
                                                           : "a procedure that was interrupted is run again";
   deps_.reconfigurations.Start(std::move(request), nullptr);
   return true;
@@ -351,7 +351,7 @@ std::string RepairManager::NextAttempt(ChunkId chunk) {
   if (!when) return "";
   auto record = ChunkRecordOf(deps_.meta, chunk);
   const std::string reason = record ? PlanOf(chunk, *record).reason : "";
-  return (*when <= deps_.time.now() ? std::string("as soon as a place is free")
+  return (*when <= deps_.time.now() ? std::string("as soon as a repair slot is free")
                                     : "in " + FormatSeconds(*when - deps_.time.now())) +
          (reason.empty() ? "" : ": " + reason);
 }

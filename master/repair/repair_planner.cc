@@ -52,10 +52,10 @@ class Planner {
     const bool short_of_members = chunk_.members.size() < chunk_.replicas;
     const bool lacks = syncable_ != nullptr || !down_.empty() || short_of_members;
     if (!lacks && !Wishes()) return plan_;
-    if (chunk_.recovering) return Wait("its configuration is being changed", now_ns_ + options_.retry_ns);
+    if (chunk_.recovering) return Wait("its replica set is being changed", now_ns_ + options_.retry_ns);
     if (chunk_.open) {
       plan_.action = RepairAction::kLowerWriter;
-      plan_.reason = lacks ? "a member was dropped while a writer has the chunk open"
+      plan_.reason = lacks ? "a replica was dropped while a writer has the chunk open"
                            : "a writer has the chunk open: " + wish_reason_;
       plan_.wish = !lacks;
       return plan_;
@@ -123,7 +123,7 @@ class Planner {
       if (member.condition == ReplicaCondition::kDown) who += (who.empty() ? "" : ", ") + ToString(member.server);
     }
     return Wait("only " + std::to_string(plan_.valid_copies) + " of the " + std::to_string(AnswersNeeded()) +
-                    " members that must agree to a change is up; waiting for " + who +
+                    " replicas that must agree to a change is up; waiting for " + who +
                     " (gone for good: cairn chunk accept-loss)",
                 now_ns_ + options_.retry_ns);
   }

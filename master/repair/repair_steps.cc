@@ -381,7 +381,7 @@ void RepairSteps::Replace(ChunkId chunk, const RepairPlan& plan, const Places& p
     if (status.ok()) {
       plan.wish ? loop_.stats.CountMovedChunk() : loop_.stats.CountRepairedChunk();
     } else {
-      CAIRN_LOG(Warning, "replacement of a member of chunk {} failed: {}", ToString(chunk),
+      CAIRN_LOG(Warning, "replacement of a replica of chunk {} failed: {}", ToString(chunk),
                 status.ToString());
     }
     Finish(chunk, places, status.ok());

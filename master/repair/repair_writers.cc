@@ -88,11 +88,11 @@ Status RepairWriters::TakeBack(ChunkId chunk, uint32_t expected, const std::vect
   }
   for (ServerId server : back) {
     if (std::find(record->members().begin(), record->members().end(), server.value()) == record->members().end())
-      return {StatusCode::kInvalidArgument, ToString(server) + " is no member of chunk " + ToString(chunk)};
+      return {StatusCode::kInvalidArgument, ToString(server) + " has no replica of chunk " + ToString(chunk)};
     if (!deps_.servers.IsUp(server)) return {StatusCode::kBusy, deps_.servers.DownReason(server, deps_.time.now())};
   }
   writers_limits_.SetClusterLimit(steps_.MaxRepairs());
-  if (!writers_limits_.Start(back, 1)) return {StatusCode::kBusy, "others are being taken back"};
+  if (!writers_limits_.Start(back, 1)) return {StatusCode::kBusy, "other replicas are rejoining"};
   steps_.Claim(chunk);
   ReconfigureRequest request;
   request.chunk = chunk;
@@ -100,7 +100,7 @@ Status RepairWriters::TakeBack(ChunkId chunk, uint32_t expected, const std::vect
   request.min_carriers = expected;
   request.wait_for_all_until_ns = deps_.time.now() + kWaitNanos;
   request.give_up_ns = deps_.time.now() + kGiveUpNanos;
-  request.reason = "its writer takes " + ToString(back.front()) + (back.size() > 1 ? " and others" : "") + " back";
+  request.reason = "its writer lets " + ToString(back.front()) + (back.size() > 1 ? " and others" : "") + " rejoin";
   deps_.reconfigurations.Start(std::move(request), [this, chunk, back, done = std::move(done)](const Status& status) {
     steps_.Release(chunk);
     writers_limits_.Finish(back, 1);

@@ -216,7 +216,7 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
     if (!IsCarrier(*record, server)) AddCarrier(chunk, sealed, server);
   } else if (info.accepted < sealed || IsCoded(*record)) {
     Note(chunk, server, ReplicaCondition::kStale,
-         "accepted " + ToString(info.accepted) + ", sealed is " + ToString(sealed));
+         "accepted " + ToString(info.accepted) + ", but the recorded version is " + ToString(sealed));
   }
 }
 

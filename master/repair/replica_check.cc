@@ -198,8 +198,8 @@ class ReplicaCheck : public std::enable_shared_from_this<ReplicaCheck> {
     if (info->corrupt) return Problem("corrupt-replica", chunk, &*record, who + " has a copy with a damaged block; it is repaired");
     if (info->accepted == sealed) return std::nullopt;
     return Problem("wrong-stamp", chunk, &*record,
-                   who + " has " + ToString(info->accepted) + ", recorded is " + ToString(sealed) +
-                       (info->accepted < sealed ? "; it is brought there" : ": newer than what a quorum confirmed"));
+                   who + " has " + ToString(info->accepted) + ", but the recorded version is " + ToString(sealed) +
+                       (info->accepted < sealed ? "; it will be resynced" : ": newer than what a quorum confirmed"));
   }
 
   bool InScope(const proto::ChunkRecord& record) const {

@@ -22,7 +22,7 @@ Result<proto::LogPosition> ReadLogPosition(const MetaReader& reader) {
   if (stored && (!position.ParseFromString(*stored) || position.log_id() == 0)) {
     return Status(StatusCode::kCorrupt,
                   "the log position in the metadata store is damaged; move the store aside, and this master "
-                  "seeds itself from another");
+                  "copies the metadata from another");
   }
   return position;
 }

@@ -225,7 +225,7 @@ Status RoleMachine::ConfirmFounding() {
 
 void RoleMachine::NeedSeed(const LogState& state, const std::string& why) {
   if (report_.seeding_since.log_id() != state.head->end().log_id()) report_.seeding_since = state.head->end();
-  std::string reason = "seeding from another master, because " + why;
+  std::string reason = "copying the metadata from another master, because " + why;
   if (view_.leader.empty() && std::ranges::none_of(deps_.members.All(), &MemberView::follows))
     reason += "; no running master has the metadata: start one that has, or restore a backup";
   Become(MasterRole::kNeedsSeed, std::move(reason));

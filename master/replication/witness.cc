@@ -111,7 +111,7 @@ Witness::Pieces Witness::After(const proto::LogPosition& position, uint64_t epoc
 void Witness::CheckFile() {
   const uint64_t present = disk_.Id();
   const MutexLock lock(mu_);
-  if (problem_.empty() && present != id_) problem_ = "its tail was removed, cut or replaced";
+  if (problem_.empty() && present != id_) problem_ = "its tail was removed, truncated or replaced";
 }
 
 void Witness::Renew(const proto::LogHead& head, TailLayout layout) {

@@ -110,7 +110,7 @@ Status ChunkForks::Start(const ForkPtr& fork) {
   if (!record) return {StatusCode::kDamaged, LostRecordDetail(source)};
   if (record->state() == proto::CHUNK_DAMAGED)
     return {StatusCode::kDamaged,
-            "chunk " + ToString(source) + " waits for its members: " + record->detail()};
+            "chunk " + ToString(source) + " is waiting for replicas: " + record->detail()};
   if (record->pending_epoch() != 0)
     return {StatusCode::kNoQuorum, "chunk " + ToString(source) + " is being reconfigured"};
   fork->command.set_source(source.value());
@@ -210,7 +210,7 @@ void ChunkForks::Finish(const ForkPtr& fork) {
     return;
   }
   deps_.history.Add(copy, deps_.time.wall(),
-                    "forked from chunk " + ToString(ChunkId(fork->command.source())));
+                    "copied on write from chunk " + ToString(ChunkId(fork->command.source())));
   if (deps_.options.rules.Hold(ServiceRule::kForkIsDurable))
     deps_.reconfigurations.HoldWriters(InodeId(fork->command.inode()), deps_.pipeline.log_index());
   Forget(fork);

@@ -78,7 +78,8 @@ Status RefusalToResume(const Session* session, const proto::Hello& hello) {
   const std::string name = "session " + std::to_string(hello.session());
   if (session == nullptr) return {StatusCode::kSessionUnknown, name + " is not known; start a new one"};
   if (session->may_lapse)
-    return {StatusCode::kUnavailable, name + " can be resumed when its term is over: " + session->doomed};
+    return {StatusCode::kUnavailable,
+            name + " can be resumed when its lease period is over: " + session->doomed};
   return {StatusCode::kSessionUnknown, name + " has ended: " + session->doomed + "; start a new one"};
 }
 
@@ -117,8 +118,7 @@ void SessionHandshake::OnHello(const std::shared_ptr<SessionChannel>& channel, c
   }
   // A peer that Answer will refuse must not touch the session.
   if (hello.session() != 0 && deps_.session_access.Admit(channel->principal(), hello).ok()) {
-    // Whom nobody waits for any more has ended, also if that was not noticed yet: others may have been given
-    // what it claims.
+    // Expire sessions first: the leases of an overdue one may have been granted to others.
     deps_.lifecycle.EndExpiredSessions();
     Session* session = SessionToResume(deps_, hello);
     if (session != nullptr && deps_.tail.Hold(channel, hello)) {
@@ -143,7 +143,7 @@ void SessionHandshake::RunTail() {
   if (!deps_.tail.HasHeld()) return;
   if (deps_.sessions.InGrace(deps_.time.now()) && deps_.options.rules.Hold(ServiceRule::kTailWaitsForAll))
     return;
-  // Who did not come back ends first: the end of the log may have given to others what those hold on record.
+  // End missing sessions first: the replayed commands may grant their leases to others.
   deps_.lifecycle.EndExpiredSessions();
   if (deps_.sessions.InGrace(deps_.time.now()) && deps_.options.rules.Hold(ServiceRule::kTailWaitsForAll))
     return;
@@ -220,7 +220,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
     if (session->courtesy) {
       // It lapsed while this Hello was held. Served so, it would lose leases without a recall.
       deps_.outbox.AfterCommit([channel] {
-        channel->Close(Status(StatusCode::kUnavailable, "the session lapsed; say Hello again"));
+        channel->Close(Status(StatusCode::kUnavailable, "the session's lease expired; say Hello again"));
       });
       return;
     }
@@ -270,8 +270,7 @@ void SessionHandshake::Answer(const std::shared_ptr<SessionChannel>& channel, co
   reply->set_grace_left_ms(static_cast<uint32_t>(grace_left / kNanosPerMilli));
   if (grace_left == 0) deps_.scheduler.WakeGraceWaiters();
   if (hello.session() == 0) {
-    // On disk first: a master that forgot a session does not wait for it, nor for what only that client can
-    // bring back.
+    // Sync first. A master that forgot the session would wait neither for it nor for its replay.
     deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [this, channel, id = session->id,
                                                             message = std::move(message)]() mutable {
       deps_.outbox.ToSession(channel, std::move(message));

@@ -86,7 +86,7 @@ void SessionMessages::Serve(Session& session, proto::ClientMessage& message) {
       deps_.lease_returns.OnRecallReply(session, message.recall_reply());
       break;
     case proto::ClientMessage::kGoodbye:
-      deps_.lifecycle.EndSession(session, SessionEnd::kGoodbye, "it said goodbye");
+      deps_.lifecycle.EndSession(session, SessionEnd::kGoodbye, "the client closed it");
       break;
     default:
       session.channel->Close(Status(StatusCode::kMalformed, "an empty message"));

@@ -46,7 +46,7 @@ Status CheckQuotaSteps(const InodeAccess& access, const proto::Request& request)
     if (step.kind() == Step::SET_QUOTA && !rights.provisioner && rights.admin < proto::ADMIN_OPERATE)
       return {
           StatusCode::kNotPermitted,
-          "identity " + rights.name +
+          security::DescribeIdentity(rights.name) +
               " may not set quotas: join with a token from `cairn token create --role host --provisioner`"};
   }
   return Status::Ok();

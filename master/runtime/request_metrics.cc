@@ -11,8 +11,8 @@ void RequestMetrics::Answered(int op, int64_t taken_up_ns, bool ok) {
     const auto* field = proto::Request::descriptor()->FindFieldByNumber(op);
     const metrics::Labels labels = {{"op", field == nullptr ? "unknown" : field->name()}};
     kind.latency = &registry_->GetHistogram("cairn_master_request_seconds",
-                                            "Requests of clients, from taking one up to its answer, waits "
-                                            "for other clients and for chunkservers included",
+                                            "Latency of client requests, including waits for other "
+                                            "clients and for chunkservers",
                                             labels);
     kind.refused = &registry_->GetCounter("cairn_master_requests_refused_total",
                                           "Requests answered with an error", labels);
@@ -34,7 +34,7 @@ void RequestMetrics::OverBudget(uint64_t rounds) {
 void RequestMetrics::Recalled(size_t leases) {
   if (registry_ == nullptr) return;
   if (recalls_ == nullptr)
-    recalls_ = &registry_->GetCounter("cairn_master_lease_recalls_total", "Leases asked back from clients");
+    recalls_ = &registry_->GetCounter("cairn_master_lease_recalls_total", "Leases recalled from clients");
   recalls_->Add(leases);
 }
 

@@ -62,7 +62,7 @@ void ClusterMarks::Remember(Uuid cluster) const {
       CAIRN_LOG(Warning, "this master's store is of cluster {}, but {} says that it has joined another",
                 cluster.ToString(), file);
     } else if (const Status written = ReplaceFile(file, wanted); !written.ok()) {
-      CAIRN_LOG(Warning, "this master's cluster is not remembered: {}", written.message());
+      CAIRN_LOG(Warning, "cannot record which cluster this master belongs to: {}", written.message());
     }
   }
 }

@@ -108,8 +108,8 @@ Result<StoreDigest> DigestingStore::DigestAt(std::string_view mark, int64_t wait
     if (const auto snapshot = TakeSnapshot(mark)) return DigestOf(*snapshot, cancelled);
     if (clock_.NowNanos() < deadline_ns) continue;
     return Status(StatusCode::kTimeout,
-                  "this master has no snapshot at the requested point of the log: it lags, or has just been "
-                  "restarted or seeded. See `cairn master list`, and try again");
+                  "this master has no snapshot at the requested point of the log: it lags, or has just "
+                  "restarted or copied the metadata. See `cairn master list`, and try again");
   }
   return Status(StatusCode::kCancelled, "the digest was cancelled");
 }

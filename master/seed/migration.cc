@@ -50,8 +50,9 @@ Result<StoppedStore> OpenStoppedStore(const std::string& directory) {
   CAIRN_ASSIGN_OR_RETURN(own.store, OpenRocksdbStore({.directory = directory, .create_if_missing = false}));
   CAIRN_RETURN_IF_ERROR(own.Refresh());
   if (IsInitialized(*own.store->Latest())) return own;
-  return Status(StatusCode::kFailedPrecondition,
-                directory + " holds no file system, because it was never seeded: use another master");
+  return Status(
+      StatusCode::kFailedPrecondition,
+      directory + " holds no file system, because it never copied the metadata: use another master");
 }
 
 Status CommitDurably(MetaStore* store, MetaTxn* txn) {

@@ -37,7 +37,7 @@ std::vector<std::byte> EncodeSeedPage(const SeedPage& page) {
 }
 
 Result<SeedPage> DecodeSeedPage(std::span<const std::byte> bytes) {
-  wire::Reader reader(bytes, "a piece of the seed");
+  wire::Reader reader(bytes, "a piece of the metadata copy");
   if (reader.Get<uint8_t>() != kSeedVersion) reader.Fail("its version is unknown; upgrade this master");
   SeedPage page;
   page.cluster = reader.GetUuid();

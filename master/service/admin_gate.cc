@@ -31,7 +31,7 @@ std::string LevelWord(proto::AdminLevel level) {
 grpc::Status LevelTooLow(const Rights& rights, proto::AdminLevel needed) {
   const std::string has =
       rights.admin == proto::ADMIN_NONE ? "is no administrator" : "has the level " + LevelWord(rights.admin);
-  return DeniedCall("identity " + rights.name + " " + has + ", and this needs the level " +
+  return DeniedCall(security::DescribeIdentity(rights.name) + " " + has + ", and this needs the level " +
                     LevelWord(needed) + ": get it from an owner (`cairn token create --role admin`), " +
                     kAdminTokenHint);
 }

@@ -377,7 +377,7 @@ Status ElectedLeadership::Seed(const ReplicationView& view) {
   if (!copied) return Status::Ok();
   const auto download = std::exchange(download_, nullptr);
   if (!copied->ok()) {
-    CAIRN_LOG(Warning, "seeding failed and will be retried: {}", copied->ToString());
+    CAIRN_LOG(Warning, "copying the metadata failed and will be retried: {}", copied->ToString());
     next_seed_ns_ = context_.clock.NowNanos() + kSeedRetryNanos.After(seed_failures_++);
     return Status::Ok();
   }
@@ -388,7 +388,7 @@ Status ElectedLeadership::Seed(const ReplicationView& view) {
   CAIRN_ASSIGN_OR_RETURN(auto store, OpenRocksdbStore(settings_.store));
   store_ = std::make_unique<DigestingStore>(std::move(store), &context_.clock);
   context_.authority->Follow(*store_);
-  CAIRN_LOG(Info, "seeded: {}", download->Progress());
+  CAIRN_LOG(Info, "copied the metadata: {}", download->Progress());
   AttachStore();
   return Status::Ok();
 }

@@ -170,7 +170,7 @@ class MasterServiceImpl final : public proto::MasterService::Service {
               "its metadata is out of date or a diverged copy; `cairn status` says what to do"};
     if (!IsInitialized(*store.Latest()) || IsSeeding())
       return {StatusCode::kFailedPrecondition,
-              "this master has not been seeded yet; wait, or back up another one"};
+              "this master has not copied the metadata yet; wait, or back up another one"};
     response->set_log_index(AppliedIndex(*store.Latest()));
     CAIRN_RETURN_IF_ERROR(store.Checkpoint(directory));
     response->set_bytes(store.used_bytes());

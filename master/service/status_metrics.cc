@@ -263,7 +263,7 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.sessions()))}; });
   gauge("cairn_master_read_leases", "Read leases of all clients",
         [](const StatusResponse& status) { return Values{One(Number(status.read_leases()))}; });
-  gauge("cairn_master_read_lease_budget", "The limit on those",
+  gauge("cairn_master_read_lease_budget", "The limit on read leases of all clients",
         [](const StatusResponse& status) { return Values{One(Number(status.read_lease_budget()))}; });
   gauge("cairn_master_courtesy_sessions", "Silent clients that keep the leases and locks which nobody else needs",
         [](const StatusResponse& status) { return Values{One(Number(status.courtesy_sessions()))}; });
@@ -293,7 +293,7 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.rolled_back_files()))}; });
   gauge("cairn_master_restore_changed_files", "Files that cairn master changes lists",
         [](const StatusResponse& status) { return Values{One(Number(status.metadata().changed_files()))}; });
-  gauge("cairn_master_backup_interval_seconds", "Between scheduled backups; 0: there is no schedule",
+  gauge("cairn_master_backup_interval_seconds", "Time between scheduled backups; 0: there is no schedule",
         [](const StatusResponse& status) { return Values{One(Number(status.metadata().backup_interval_seconds()))}; });
   gauge("cairn_master_last_backup_timestamp_seconds", "When the newest scheduled backup was made; 0: there is none",
         [](const StatusResponse& status) { return Values{One(Number(status.metadata().last_backup_unix_seconds()))}; });
@@ -326,8 +326,8 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
   gauge("cairn_master_feed_oldest_age_seconds", "Age of the oldest change that a volume's feed keeps",
         OfFeeds(&proto::FeedSummary::oldest_age_seconds));
   gauge("cairn_master_snapshots", "Snapshots of a volume", &OfSnapshots<&proto::VolumeSnapshots::count>);
-  gauge("cairn_master_snapshot_bytes", "What only the snapshots of a volume hold", &OfSnapshots<&proto::VolumeSnapshots::snapshot_bytes>);
-  gauge("cairn_master_snapshot_quota_bytes", "The limit on that; 0: none", &OfSnapshots<&proto::VolumeSnapshots::snapshot_quota_bytes>);
+  gauge("cairn_master_snapshot_bytes", "Space that only the snapshots of a volume use", &OfSnapshots<&proto::VolumeSnapshots::snapshot_bytes>);
+  gauge("cairn_master_snapshot_quota_bytes", "The limit on the space that only a volume's snapshots use; 0: none", &OfSnapshots<&proto::VolumeSnapshots::snapshot_quota_bytes>);
   gauge("cairn_master_snapshot_schedules_failing", "Schedules whose last snapshot failed", &FailingSchedules);
   gauge("cairn_master_mirrors_behind", "Mirrors that are late, or whose last update failed", &MirrorsBehind);
   gauge("cairn_master_mirror_lag_seconds", "Age of the newest state that reached a mirror's target", &MirrorLags);
@@ -341,10 +341,10 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(CountMachineWarnings(status)))}; });
   gauge("cairn_master_clock_jumped", "1: the master's clock jumped within the last hour",
         [](const StatusResponse& status) { return Values{One(status.clock_jumped() ? 1 : 0)}; });
-  gauge("cairn_master_server_unreachable", "1: it is up, but its advertised address does not work", [](const StatusResponse& status) {
+  gauge("cairn_master_server_unreachable", "1: the chunkserver is up, but its advertised address does not work", [](const StatusResponse& status) {
     return OfServers(status, [](const auto& server) { return server.unreachable().empty() ? 0.0 : 1.0; });
   });
-  gauge("cairn_master_server_loading", "1: it is starting, and still reads its disks", [](const StatusResponse& status) {
+  gauge("cairn_master_server_loading", "1: the chunkserver is starting, and still reads its disks", [](const StatusResponse& status) {
     return OfServers(status, [](const auto& server) { return server.has_loading() ? 1.0 : 0.0; });
   });
   gauge("cairn_master_server_shares_storage", "1: another chunkserver uses one of its file systems", [](const StatusResponse& status) {
@@ -355,11 +355,11 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
           return OfServers(status,
                            [](const auto& server) { return server.mode() == "in service" ? 1.0 : 0.0; });
         });
-  gauge("cairn_master_server_downs", "How often it went down within the last hour",
+  gauge("cairn_master_server_downs", "How often the chunkserver went down within the last hour",
         [](const StatusResponse& status) {
           return OfServers(status, [](const auto& server) { return Number(server.downs_last_hour()); });
         });
-  gauge("cairn_master_server_chunks", "Copies that it should hold", [](const StatusResponse& status) {
+  gauge("cairn_master_server_chunks", "Replicas that the chunkserver should have", [](const StatusResponse& status) {
     return OfServers(status, [](const auto& server) { return Number(server.chunks()); });
   });
 }

@@ -31,7 +31,7 @@ std::optional<wire::Capability> CapabilityThrough(const InodeAccess& access, Ino
   }
   if (!session.rights.pinned || access.Check(inode.value(), Need::kReadData).ok())
     capability.Allow(wire::Right::kRead);
-  // Who may only write a file still has to sync its sealed chunks.
+  // A user with only write permission still has to sync the file's sealed chunks.
   if (capability.rights == 0 && !access.Check(inode.value(), Need::kWriteData).ok()) return std::nullopt;
   return capability;
 }
@@ -58,9 +58,9 @@ proto::MasterMessage CapabilityMint::Answer(const Session& session, const proto:
   message.mutable_reply()->set_number(request.number());
   const auto& chunks = request.capabilities().chunks();
   if (static_cast<size_t>(chunks.size()) > wire::kMaxCapabilitiesAsked) {
-    *message.mutable_reply()->mutable_status() = ToProto(
-        Status(StatusCode::kInvalidArgument,
-               "ask for at most " + std::to_string(wire::kMaxCapabilitiesAsked) + " capabilities at a time"));
+    *message.mutable_reply()->mutable_status() = ToProto(Status(
+        StatusCode::kInvalidArgument,
+        "ask for at most " + std::to_string(wire::kMaxCapabilitiesAsked) + " chunk access tokens at a time"));
   } else if (Serves(session) && Begin(session, message)) {
     *message.mutable_capabilities()->mutable_replaced() = chunks;
     for (const uint64_t chunk : chunks) AddChunk(session, ChunkId(chunk), message);

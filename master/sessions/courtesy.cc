@@ -102,8 +102,8 @@ void Courtesy::SetMayLapse(Session& session, bool may_lapse) {
 void Courtesy::Lapse(Session& session, const std::string& reason) {
   const int64_t courtesy_ns = deps_.options.courtesy_ms * kNanosPerMilli;
   deps_.events.Add(Severity::kWarning, "session.lapsed",
-                   SessionTitle(session) + " has lapsed: " + reason + "; for " + FormatSeconds(courtesy_ns) +
-                       " it keeps the leases and locks that nobody else needs");
+                   SessionTitle(session) + " is silent, and its lease has expired: " + reason + "; for " +
+                       FormatSeconds(courtesy_ns) + " it keeps the leases and locks that nobody else needs");
   if (session.missing) session.renewed_ns = deps_.time.now() - deps_.sessions.options().lease_ns;
   deps_.sessions.BeginCourtesy(session, deps_.time.now() + courtesy_ns);
   session.lapse = deps_.pipeline.NextIndex();

@@ -39,11 +39,11 @@ Status CheckVolumeRight(const Rights& rights, InodeId inode, const proto::InodeR
                              ? "see `cairn volume grant`"
                              : "files need the level own, and policies the level operate";
     return {StatusCode::kAccessDenied,
-            "identity " + rights.name + " has no access to " + volume + "; " + advice};
+            security::DescribeIdentity(rights.name) + " has no access to " + volume + "; " + advice};
   }
   if (granted == proto::ACCESS_READ && (need == Need::kChange || need == Need::kWriteData)) {
     return {StatusCode::kReadOnly,
-            "identity " + rights.name + " may only read this volume; see `cairn volume grant`"};
+            security::DescribeIdentity(rights.name) + " may only read this volume; see `cairn volume grant`"};
   }
   return Status::Ok();
 }

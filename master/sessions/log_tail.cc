@@ -293,7 +293,7 @@ std::vector<LogTail::Held> LogTail::Run() {
   }
   brought_.clear();
   if (applied > 0) {
-    CAIRN_LOG(Info, "{} commands that a loss of power had taken were brought back by {} sessions{}", applied,
+    CAIRN_LOG(Info, "{} unsynced metadata changes that a power cut had taken were replayed by {} sessions{}", applied,
               held_.size(), lost == 0 ? "" : "; " + std::to_string(lost) + " could not be applied any more");
   }
   std::vector<Held> ready;

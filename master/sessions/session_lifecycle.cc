@@ -102,19 +102,19 @@ void SessionLifecycle::OnStreamClosed(Session& session) {
   deps_.timers.At(due_ns, [this, id = session.id, due_ns] {
     Session* gone = deps_.sessions.Find(id);
     if (gone == nullptr || gone->channel != nullptr || gone->held || gone->brief_until_ns != due_ns) return;
-    if (MayLapse(*gone)) Lapse(*gone, "its connection closed without a goodbye");
+    if (MayLapse(*gone)) Lapse(*gone, "its connection closed unexpectedly");
   });
 }
 
 bool SessionLifecycle::MayLapse(const Session& session) const {
   if (!session.may_lapse || session.courtesy || deps_.options.courtesy_ms == 0) return false;
-  // It had given such a lease back, and the log lost that: the next holder's commands must find it free.
+  // If the log lost the return of one of its write leases, the replay needs that lease to be free.
   return !deps_.tail.GrantsAnyOf(deps_.leases.WriteLeases(session.id));
 }
 
 void SessionLifecycle::Lapse(Session& session, const std::string& reason) {
   const bool waited_for = session.missing;
-  Disconnect(session, Status(StatusCode::kUnavailable, "the session lapsed: " + reason));
+  Disconnect(session, Status(StatusCode::kUnavailable, "the session's lease expired: " + reason));
   deps_.courtesy.Lapse(session, reason);
   if (!waited_for) return;
   // Until the lapse is durable, the next master would believe its claims.
@@ -160,7 +160,7 @@ void SessionLifecycle::EndOldestCourtesy(const std::string& host) {
 void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::string& reason) {
   const SessionId id = session.id;
   if (end == SessionEnd::kGoodbye) {
-    CAIRN_LOG(Info, "session {} ({}) said goodbye", id.value(), session.client_name);
+    CAIRN_LOG(Info, "session {} ({}) was closed by its client", id.value(), session.client_name);
   } else {
     deps_.events.Add(
         Severity::kWarning, "session.lost",
@@ -175,7 +175,7 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
       HoldsMoreThan(deps_.meta, id, deps_.timers.RoundIsSpent() ? 0 : deps_.options.slice_chunks);
   if (sliced) {
     deps_.courtesy.SetMayLapse(session, false);
-    deps_.pipeline.Put(Family::kMeta, EvictionKey(id), reason.empty() ? "it said goodbye" : reason);
+    deps_.pipeline.Put(Family::kMeta, EvictionKey(id), reason.empty() ? "the client closed it" : reason);
     deps_.pipeline.NextIndex();
   } else if (session.principal.role == security::Role::kUser) {
     ForgetOpenRights(deps_.pipeline, id);
@@ -193,8 +193,8 @@ void SessionLifecycle::EndSession(Session& session, SessionEnd end, const std::s
     free();
     dispatch();
   };
-  // A master that loses power would know the session again, and its client go on with leases that others were
-  // given meanwhile. Who said goodbye does not come back.
+  // After a power cut the master would resume the session, with leases that others have been granted since. A
+  // cleanly closed session never resumes, so it skips the sync.
   if (end == SessionEnd::kGoodbye || !deps_.options.rules.Hold(ServiceRule::kLostStaysLost)) return finish();
   deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), finish);
   if (!deps_.sessions.InGrace(deps_.time.now())) deps_.scheduler.WakeGraceWaiters();
@@ -225,7 +225,7 @@ void SessionLifecycle::ExpireLeaseRecalls(int64_t heard_ns) {
 
 void SessionLifecycle::ExpireLockRecalls() {
   for (SessionId session : deps_.file_locks.Overdue()) {
-    // One that has ended loses them when that is on disk.
+    // A session that has ended loses its locks once its end is durable.
     if (Session* found = deps_.sessions.Find(session))
       StopRenewing(*found, "it did not give back the locks of a file in time");
   }

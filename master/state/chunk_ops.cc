@@ -135,7 +135,7 @@ Status OpenChunk(Context& c, InodeId inode, uint64_t index, ChunkId chunk, Epoch
   if (!record || !BelongsTo(*record, inode, index))
     return {StatusCode::kDamaged, LostRecordDetail(chunk)};
   if (record->state() == proto::CHUNK_DAMAGED) {
-    return {StatusCode::kDamaged, "chunk " + ToString(chunk) + " waits for its members: " + record->detail()};
+    return {StatusCode::kDamaged, "chunk " + ToString(chunk) + " is waiting for replicas: " + record->detail()};
   }
   if (record->pending_epoch() != 0) {
     return {StatusCode::kBusy,

@@ -129,15 +129,15 @@ void FsckChecker::CheckHold(InodeId inode, SessionId session) {
   if (root_ != kRootInode) return;
   if (!InodeExists(reader_, inode)) {
     return Report("missing-inode", inode, {},
-                  "session " + ToString(session) + " holds an inode that does not exist");
+                  "session " + ToString(session) + " has an inode open that does not exist");
   }
   if (!SessionRecordOf(reader_, session)) {
     return Report("stray-hold", inode, {},
-                  "session " + ToString(session) + " holds it, which has ended: it would be kept for ever");
+                  "session " + ToString(session) + " has ended but still has it open: it would never be deleted");
   }
   if (!reader_.Get(Family::kSessionRefs, keys::Ref(session, keys::SessionRef::kHold, inode))) {
     Report("missing-hold", inode, {},
-           "the hold of session " + ToString(session) + " would not end with the session");
+           "the open-file reference of session " + ToString(session) + " would not end with the session");
   }
 }
 
@@ -171,7 +171,7 @@ void FsckChecker::CheckSessionRef(SessionId session, keys::SessionRef kind, Inod
   if (there) return;
   Report("stray-session-entry", inode, {},
          "session " + ToString(session) + " is listed with a " +
-             (kind == keys::SessionRef::kHold ? "hold" : "write lease") + " that it does not have");
+             (kind == keys::SessionRef::kHold ? "reference to an open file" : "write lease") + " that it does not have");
 }
 
 void FsckChecker::CheckResult(SessionId session, uint64_t request) {

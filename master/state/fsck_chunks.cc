@@ -64,17 +64,17 @@ void FsckChecker::CheckChunk(ChunkId chunk, const proto::ChunkRecord& record) {
     for (uint32_t carrier : record.carriers()) {
       if (std::find(record.members().begin(), record.members().end(), carrier) == record.members().end()) {
         Report("bad-configuration", inode, chunk,
-               "cs" + std::to_string(carrier) + " is a carrier but no member");
+               "cs" + std::to_string(carrier) + " is listed as up to date, but is not in the replica set");
       }
     }
   }
   for (uint32_t member : record.members()) {
     if (!Known(ServerId(member))) {
-      Report("unknown-server", inode, chunk, "its member cs" + std::to_string(member) + " never joined this cluster");
+      Report("unknown-server", inode, chunk, "its server cs" + std::to_string(member) + " never joined this cluster");
     }
     if (!reader_.Get(Family::kServerChunks, keys::ServerChunk(ServerId(member), StoredIdAt(chunk, record, ServerId(member))))) {
       Report("missing-server-entry", inode, chunk,
-             "it is not in the list of its member cs" + std::to_string(member));
+             "it is not in the list of its server cs" + std::to_string(member));
     }
   }
   for (ChunkList list :
@@ -134,7 +134,7 @@ void FsckChecker::CheckServerChunk(ServerId server, ChunkId stored) {
   const auto record = LoadChunk(reader_, chunk);
   if (!record || !IsRecordedCopy(*record, server, stored)) {
     Report("stray-server-entry", record ? InodeId(record->inode()) : InodeId{}, chunk,
-           "it is in the list of " + ToString(server) + ", which is not a member");
+           "it is in the list of " + ToString(server) + ", which is not in its replica set");
   }
 }
 

@@ -211,7 +211,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Master {{ $labels.master }} cannot take over"
-          description: "It is down, seeding or blocked. `cairn master list` says which."
+          description: "It is down, blocked, or still copying the metadata. `cairn master list` says which."
 
       - alert: CairnStandbyLags
         expr: cairn_master_member_lag_seconds > 5 and cairn_master_member_ready == 1

@@ -370,7 +370,7 @@ tests:
           - exp_labels: {severity: warning, job: bad, master: m2}
             exp_annotations:
               summary: "Master m2 cannot take over"
-              description: "It is down, seeding or blocked. `cairn master list` says which."
+              description: "It is down, blocked, or still copying the metadata. `cairn master list` says which."
       - eval_time: 10m
         alertname: CairnStandbyLags
         exp_alerts:

@@ -125,7 +125,7 @@ TEST(AdminTopology, ServersAreNamedMovedToAnotherRackAndEvenedOutWithinIt) {
 
   run({"server", "set", fuller, "--name", "alpha", "--rack", "A"});
   run({"server", "set", "cs3", "--rack", "A"});
-  EXPECT_NE(run({"server", "show", "alpha"}).find("its place was set here"), std::string::npos);
+  EXPECT_NE(run({"server", "show", "alpha"}).find("its location was set with"), std::string::npos);
   EXPECT_EQ(cluster->Cairn({"server", "set", other, "--name", "alpha"}).exit_code, 1);
   EXPECT_EQ(cluster->Cairn({"rebalance", "plan", "--only", other}).exit_code, 1);
   EXPECT_EQ(cluster->Cairn({"rebalance", "plan", "--only", "rack:Z"}).exit_code, 1);

@@ -55,7 +55,7 @@ TEST_F(MasterFindingsTest, EtcdWarnsFromFourFifthsOfItsQuota) {
 
 TEST_F(MasterFindingsTest, SeedingWarnsAndBeingBlockedDegrades) {
   third_->set_role("seeding");
-  ExpectOnlyWarning("seeding");
+  ExpectOnlyWarning("still copying the metadata");
   third_->set_role("blocked");
   EXPECT_EQ(Judged().health(), "degraded");
 }

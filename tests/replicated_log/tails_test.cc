@@ -91,7 +91,7 @@ TEST(TailsTest, ATailThatIsGoneWithItsDirectoryIsNotCountedOn) {
   group.RunFor(1500);
   group[1].tail.Wipe();
   group.RunFor(3000);
-  EXPECT_EQ(group[0].process->View().why_no_tails, "master m1: its tail was removed, cut or replaced");
+  EXPECT_EQ(group[0].process->View().why_no_tails, "master m1: its tail was removed, truncated or replaced");
 }
 
 // Restarts all masters with copies of their tails, which elect nobody, and accepts those.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the shape of the source tree: which folder includes which, and who touches sockets."""
+"""Checks the shape of the source tree: who includes what, who touches sockets, and which words users see."""
 
 import graphlib
 import posixpath
@@ -37,6 +37,11 @@ MAY_DECIDE_BY_TEXT = {
     "common/status.cc",  # not to repeat a path
     "common/daemon_flags.cc",  # CLI11 names the option only there
 }
+# Names from the code that users do not know. docs/glossary.md gives the words to use instead.
+RETIRED_WORD = re.compile(
+    r"(?<![\w-])(?:carrier|stamp|amnesi[ac]|laggard|log\stail|epoch\sfloor|incarnation|history\smark)s?\b",
+    re.IGNORECASE)
+PAGES_ABOUT_THE_CODE = {"design", "decisions", "development", "glossary.md"}
 
 
 def product_sources():
@@ -79,6 +84,16 @@ def layer_violations(sources):
     return found
 
 
+def texts_for_users(sources):
+    """String literals of several words, and the manual's prose."""
+    for path, text in sources.items():
+        literals = re.findall(r'"((?:\\.|[^"\\\n])*)"', text)
+        yield path, "\n".join(literal for literal in literals if " " in literal)
+    for page in sorted((ROOT / "docs").rglob("*.md")):
+        if page.relative_to(ROOT).parts[1] not in PAGES_ABOUT_THE_CODE:
+            yield str(page.relative_to(ROOT)), re.sub(r"(?s)(`+).*?\1|\]\(.*?\)", "", page.read_text())
+
+
 class StructureTest(unittest.TestCase):
     maxDiff = None
     sources = product_sources()
@@ -105,6 +120,10 @@ class StructureTest(unittest.TestCase):
     def test_errors_are_told_apart_by_code_or_cause(self):
         readers = {path for path, text in self.sources.items() if TEXT_DECISION.search(text)}
         self.assertEqual(readers, MAY_DECIDE_BY_TEXT)
+
+    def test_messages_and_the_manual_avoid_the_retired_words(self):
+        texts = texts_for_users(self.sources)
+        self.assertEqual({(path, word) for path, text in texts for word in RETIRED_WORD.findall(text)}, set())
 
 
 if __name__ == "__main__":

@@ -34,21 +34,21 @@ Status CheckMembers(ChunkId chunk, const proto::ActivateConfigurationCmd& op) {
   const std::set<uint32_t> members(op.members().begin(), op.members().end());
   if (members.empty() || members.contains(0) || members.size() != static_cast<size_t>(op.members_size()) ||
       members.size() > kMaxReplicas) {
-    return Refuse(chunk, "the members of a configuration are 1 to " + std::to_string(kMaxReplicas) +
+    return Refuse(chunk, "a replica set has 1 to " + std::to_string(kMaxReplicas) +
                              " different servers");
   }
   if (op.write_quorum() == 0 || op.write_quorum() > members.size()) {
     return Refuse(chunk, "a write quorum of " + std::to_string(op.write_quorum()) + " does not fit " +
-                             std::to_string(members.size()) + " members");
+                             std::to_string(members.size()) + " replicas");
   }
   const std::set<uint32_t> carriers(op.carriers().begin(), op.carriers().end());
   for (const uint32_t server : carriers) {
     if (!members.contains(server))
-      return Refuse(chunk, "cs" + std::to_string(server) + " carries the base but is no member");
+      return Refuse(chunk, "cs" + std::to_string(server) + " is up to date, but is not in the replica set");
   }
   if (carriers.size() < op.write_quorum()) {
     return {StatusCode::kNoQuorum, "chunk " + ToString(chunk) + ": activation needs " +
-                                       std::to_string(op.write_quorum()) + " members with the base, " +
+                                       std::to_string(op.write_quorum()) + " replicas with the epoch's first version, " +
                                        std::to_string(carriers.size()) + " have it"};
   }
   return Status::Ok();
@@ -245,7 +245,7 @@ Status ApplyReportCarriers(Context& c, const proto::ReportCarriersCmd& op) {
   record.clear_carriers();
   for (const uint32_t server : op.carriers()) {
     if (!Contains(before.members(), server))
-      return Refuse(chunk, "cs" + std::to_string(server) + " is no member");
+      return Refuse(chunk, "cs" + std::to_string(server) + " is not in the replica set");
     if (!Contains(record.carriers(), server)) record.add_carriers(server);
   }
   // Enough members hold the data again: what it waited for.

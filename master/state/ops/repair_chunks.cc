@@ -49,7 +49,7 @@ Result<std::string> RepairMissingChunk(Context& c, const RepairSubject& subject)
     return NotRepairable("two places claim chunk " + ToString(chunk) + ", and which of them it belongs to is written nowhere. Reading " +
                          part + " fails; restore the metadata from a backup, or remove the file: the other keeps the chunk");
   }
-  return NotRepairable("which servers hold " + part + ", and at which stamp, was written in its record only. Reading it fails rather than "
+  return NotRepairable("which servers hold " + part + ", and at which version, was written in its record only. Reading it fails rather than "
                        "showing zeros; restore the metadata from a backup (cairn master restore), or remove the file");
 }
 
@@ -70,8 +70,8 @@ Result<std::string> RepairStrayChunk(Context& c, const RepairSubject& subject) {
   if (!IsRegular(*file))
     return NotRepairable("inode " + ToString(inode) + " is no regular file: what the chunk was part of is written nowhere");
   if (const auto other = ChunkAtIndex(c.txn(), inode, record.index())) {
-    return NotRepairable("the file has chunk " + ToString(*other) + " at this place. This one is kept and not shown; what its copies hold "
-                         "says cairn chunk explain " + ToString(chunk));
+    return NotRepairable("the file has chunk " + ToString(*other) + " at this place. This one is kept and not shown; for its replicas, "
+                         "see cairn chunk explain " + ToString(chunk));
   }
   c.txn().Put(Family::kInodeChunks, keys::InodeChunk(inode, record.index()), keys::Chunk(chunk));
   c.effects().inodes.push_back(inode);
@@ -92,7 +92,7 @@ Result<std::string> RepairBadConfiguration(Context& c, const RepairSubject& subj
     if (members.contains(carrier)) record.add_carriers(carrier);
   }
   if (record.carriers_size() == 0)
-    return NotRepairable("no member is known to hold its data at the seal: restore the metadata from a backup, or see cairn chunk explain");
+    return NotRepairable("no replica is known to have its recorded version: restore the metadata from a backup, or see cairn chunk explain");
   // Any W that the known copies at the seal fulfil keeps the promise: who recovers the chunk does not go below the seal.
   if (record.write_quorum() == 0 || record.write_quorum() > members.size()) {
     uint32_t quorum = static_cast<uint32_t>(members.size()) / 2 + 1;
@@ -101,15 +101,15 @@ Result<std::string> RepairBadConfiguration(Context& c, const RepairSubject& subj
   }
   const Status valid = replication::ValidateConfiguration(ConfigurationOf(record));
   if (!valid.ok())
-    return NotRepairable("its members and epoch cannot be known from other records (" + valid.message() + ")");
+    return NotRepairable("its servers and epoch cannot be known from other records (" + valid.message() + ")");
   if (static_cast<uint32_t>(record.carriers_size()) < record.write_quorum()) {
-    return NotRepairable("only " + std::to_string(record.carriers_size()) + " members are known to hold its data, " +
+    return NotRepairable("only " + std::to_string(record.carriers_size()) + " servers are known to hold its data, " +
                          std::to_string(record.write_quorum()) + " are needed: when more have answered it can be repaired");
   }
   UpdateChunk(c, chunk, &before, record);
   c.effects().chunks_configured.push_back(chunk);
   c.effects().inodes.push_back(InodeId(before.inode()));
-  return "write quorum " + std::to_string(record.write_quorum()) + " of " + std::to_string(members.size()) + " members, " +
+  return "write quorum " + std::to_string(record.write_quorum()) + " of " + std::to_string(members.size()) + " replicas, " +
          std::to_string(record.carriers_size()) + " of which hold its data";
 }
 
@@ -128,7 +128,7 @@ Result<std::string> RepairServerEntry(Context& c, const RepairSubject& subject) 
   for (const uint32_t member : record.members())
     c.txn().Put(Family::kServerChunks, keys::ServerChunk(ServerId(member), StoredIdAt(chunk, record, ServerId(member))), "");
   c.effects().chunks_configured.push_back(chunk);
-  return std::string("all its members list it");
+  return std::string("all its servers list it");
 }
 
 Result<std::string> RepairWrongList(Context& c, const RepairSubject& subject) {
@@ -150,8 +150,8 @@ Result<std::string> RepairWrongList(Context& c, const RepairSubject& subject) {
 
 Result<std::string> RepairUnknownServer(Context& c, const RepairSubject& subject) {
   const proto::ChunkRecord record = *LoadChunk(c.txn(), ChunkId(keys::NumberAt(subject.key, 0)));
-  return NotRepairable("a member is not struck off without the others: re-replication puts another server in its place once " +
-                       std::to_string(ReadQuorumOf(record)) + " members have answered; cairn chunk explain says what it waits for");
+  return NotRepairable("a replica cannot be dropped without a quorum: re-replication puts another server in its place once " +
+                       std::to_string(ReadQuorumOf(record)) + " replicas have answered; cairn chunk explain says what it waits for");
 }
 
 }  // namespace cairn::master

@@ -123,7 +123,7 @@ Result<std::string> RepairCounters(Context& c, const proto::RepairMetadataCmd& o
   counters.set_trash_inodes(plus(counters.trash_inodes(), op.deltas(4)));
   counters.set_trash_bytes(plus(counters.trash_bytes(), op.deltas(5)));
   Save(&c.txn(), Family::kMeta, keys::kCounters, counters);
-  return "the counters say what there is: " + std::to_string(counters.inodes()) + " inodes, " +
+  return "the counters were corrected: " + std::to_string(counters.inodes()) + " inodes, " +
          std::to_string(counters.chunks()) + " chunks";
 }
 

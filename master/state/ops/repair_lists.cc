@@ -19,13 +19,13 @@ Result<std::string> RepairHold(Context& c, const RepairSubject& subject) {
   const std::string ref = keys::Ref(session, keys::SessionRef::kHold, inode);
   if (InodeExists(c.txn(), inode) && SessionRecordOf(c.txn(), session)) {
     c.txn().Put(Family::kSessionRefs, ref, "");
-    return "the hold is in the list of session " + ToString(session);
+    return "the open-file reference is in the list of session " + ToString(session);
   }
   c.txn().Delete(Family::kHolds, subject.key);
   UsageLedger(&c.txn()).OnHoldsChanged(inode);
   c.txn().Delete(Family::kSessionRefs, ref);
   NoteReleased(c, inode);
-  return "the hold of session " + ToString(session) + " has ended";
+  return "the open-file reference of session " + ToString(session) + " has ended";
 }
 
 Result<std::string> RepairStrayTrash(Context& c, const RepairSubject& subject) {

@@ -53,13 +53,13 @@ Status CheckCarriers(const proto::ChunkRecord& record, const proto::ChunkSeal& s
   std::set<uint32_t> carriers;
   for (const uint32_t server : seal.carriers()) {
     if (std::find(record.members().begin(), record.members().end(), server) == record.members().end()) {
-      return RefuseWriteBack(chunk, "cs" + std::to_string(server) + " confirmed a seal but is no member");
+      return RefuseWriteBack(chunk, "cs" + std::to_string(server) + " confirmed a seal but is not in the replica set");
     }
     carriers.insert(server);
   }
   if (carriers.size() < record.write_quorum()) {
     return {StatusCode::kNoQuorum, "chunk " + ToString(chunk) + ": a seal needs " +
-                                       std::to_string(record.write_quorum()) + " carriers, " +
+                                       std::to_string(record.write_quorum()) + " replicas, " +
                                        std::to_string(carriers.size()) + " confirmed it"};
   }
   return Status::Ok();
@@ -146,10 +146,10 @@ Status RecordDurable(Context& c, InodeId inode, const proto::ChunkDurable& durab
   const Stamp stamp = FromProto(durable.stamp());
   if (stamp <= FromProto(before.durable())) return Status::Ok();
   if (stamp.epoch.value() > before.epoch())
-    return RefuseWriteBack(chunk, "a durable stamp of epoch " + ToString(stamp.epoch) + ", which is not open yet");
+    return RefuseWriteBack(chunk, "a durable version of epoch " + ToString(stamp.epoch) + ", which is not open yet");
   // It would bar every repair of data that others depend on.
   if (before.writer_lease() == 0 && stamp > FromProto(before.sealed()) && IsFrozen(c.txn(), before))
-    return RefuseWriteBack(chunk, "a durable stamp beyond the seal of a frozen chunk");
+    return RefuseWriteBack(chunk, "a durable version beyond the recorded version of a shared chunk");
   proto::ChunkRecord record = before;
   *record.mutable_durable() = durable.stamp();
   if (stamp.epoch.value() == before.epoch()) record.clear_lost_power();

@@ -27,14 +27,14 @@ export default {
           ["Policy", chunk.members.some(isFragment) ? null : `${chunk.replicas} copies, ${chunk.write_quorum} confirm a write`],
           ["Cold", chunk.cold || null],
           ["Epoch", chunk.epoch],
-          ["Sealed", h("code", {}, f.stamp(chunk.sealed))], ["Durable", h("code", {}, f.stamp(chunk.durable))], ["Base", h("code", {}, f.stamp(chunk.base))],
+          ["Recorded version", h("code", {}, f.stamp(chunk.sealed))], ["Version on disk", h("code", {}, f.stamp(chunk.durable))], ["Epoch began at", h("code", {}, f.stamp(chunk.base))],
           ["Writer", f.n(chunk.writer_session) ? h("a", { href: "#/sessions" }, `session ${chunk.writer_session}`) : null],
         ])),
         card("What it waits for", null, chunk.reasons.length || chunk.next_attempt
           ? h("div", { class: "stack" }, chunk.reasons.map((reason) => h("p", { class: "note warn" }, reason)), chunk.next_attempt && h("p", {}, chunk.next_attempt))
           : h("p", { class: "muted" }, "Nothing: it is as its policy asks for."))),
       flushCard(chunk.members.some(isFragment) ? "Fragments" : "Copies", "as the servers say now", table(
-        [{ title: "Server" }, { title: "State" }, { title: "Accepted" }, { title: "Durable", wide: true }, { title: "Promised", num: true, wide: true }, { title: "Length", num: true }, { title: "Detail", text: true }],
+        [{ title: "Server" }, { title: "State" }, { title: "Version" }, { title: "On disk", wide: true }, { title: "Promised epoch", num: true, wide: true }, { title: "Length", num: true }, { title: "Detail", text: true }],
         chunk.members.map((member) => [serverLink(member.server), tag(memberKind(member.state), member.state), h("code", {}, f.stamp(member.accepted)),
           h("code", {}, f.stamp(member.durable)), member.promised, f.bytes(member.length), [isFragment(member) && `fragment ${member.fragment}`, member.detail].filter(Boolean).join(": ")]),
         "No server holds a copy")),

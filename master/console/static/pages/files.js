@@ -72,7 +72,7 @@ function entries(browse, render) {
 
 function chunkTable({ total, list }) {
   return flushCard("Chunks", total > list.length ? `the first ${list.length} of ${total}` : f.plural(total, "chunk"), table(
-    [{ title: "No.", num: true }, { title: "Chunk" }, { title: "State" }, { title: "Length", num: true, wide: true }, { title: "Stamp", wide: true }, { title: "Copies" }, { title: "Why", wide: true }],
+    [{ title: "No.", num: true }, { title: "Chunk" }, { title: "State" }, { title: "Length", num: true, wide: true }, { title: "Version", wide: true }, { title: "Copies" }, { title: "Why", wide: true }],
     list.map((chunk) => (chunk.hole
       ? [chunk.index, h("span", { class: "muted" }, "hole"), "", "", "", "", ""]
       : [chunk.index, h("a", { href: `#/chunk/${chunk.chunk}` }, chunk.chunk), chunkTag(chunk), f.bytes(chunk.length), h("code", {}, f.stamp(chunk.sealed)), memberTags(chunk), chunk.reasons.join("; ")])),
