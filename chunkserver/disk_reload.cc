@@ -30,7 +30,7 @@ void ReloadDisks(ChunkServer& server, std::vector<Disk> wanted, const std::funct
   const std::vector<DiskStatus> present = server.disks().States();
   ChunkServer::DiskChanges changes;
   for (const DiskStatus& disk : present) {
-    // Its threads could not be stopped.
+    // The threads of a hung disk cannot be stopped.
     if (disk.hung_ms != 0 && disk.failure.ok())
       return server.ChangeDisks({.problems = {"no disk is changed while " + disk.path + " is hung"}});
     if (std::ranges::any_of(wanted, HasDirectory(disk.path))) continue;

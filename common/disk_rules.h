@@ -35,9 +35,9 @@ struct DiskRoom {
   uint64_t total_bytes = 0;
 };
 
-// Moves between disks keep within both of these. The first is what the targets can take so that writes go on.
+// The bytes that moves may put on `targets` and still leave room for writes.
 uint64_t RoomForDiskMoves(const std::vector<DiskRoom>& targets);
-// The second is what all disks that are not drained can take before the trash is in danger.
+// A second limit on moves: the bytes that undrained disks can take before the trash is purged early.
 uint64_t RoomBesideTrash(const std::vector<DiskRoom>& staying, uint64_t trash_margin_bytes);
 
 // Disks are balanced to this share of the threshold, which leaves some for what is written meanwhile.

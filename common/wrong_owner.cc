@@ -18,7 +18,7 @@ std::string PathAsShellWord(const std::string& path) {
   return word + "'";
 }
 
-// Up to the command.
+// Returns the message without the command that ends it.
 std::string DeniedByOwner(const std::filesystem::path& path, int wanted) {
   struct stat found{};
   if (stat(path.c_str(), &found) != 0 || found.st_uid == geteuid()) return {};

@@ -22,7 +22,7 @@ class AccessGate {
   struct Verdict {
     Status refusal;  // ok: serve the request
     bool disconnect = false;
-    // The file content that it moves under a capability for one chunk.
+    // The file data that the request moves, if its capability is for a single chunk.
     uint64_t volume = 0;
     uint64_t bytes = 0;
   };

@@ -40,7 +40,7 @@ class ColdReads {
     int64_t asked_ns = 0;
   };
 
-  // Runs `use` again after a failure, if the master may know better by now.
+  // After a failure, runs `use` again if the master may have a newer layout.
   Status WithStripe(ChunkId chunk, Stamp want, const std::function<Status(const Known&)>& use);
   std::optional<Known> Cached(ChunkId chunk, Stamp want);
   Result<Known> Locate(ChunkId chunk, Stamp want);

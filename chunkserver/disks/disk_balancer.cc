@@ -43,7 +43,7 @@ Result<std::vector<uint64_t>> AddedBytes(const ChunkStore& store,
   return added;
 }
 
-// With more, the two disks would not end closer than they are, or too far apart the other way round.
+// Moving more would bring the two disks no closer, or overshoot the threshold.
 uint64_t MostToMove(const DiskFill& from, const DiskFill& to, double threshold_percent) {
   const double apart = std::max(0.0, from.ratio() - to.ratio());
   const double per_byte =
@@ -159,7 +159,7 @@ std::vector<DiskBalancer::Batch> DiskBalancer::PlanBatches(const proto::DiskBala
   for (std::vector<size_t>& group : BalanceGroups(fills)) {
     std::ranges::sort(group, std::greater(), [&](size_t disk) { return fills[disk].ratio(); });
     for (const uint32_t from : group) {
-      // Of those that lack something, the one with fewest batches, so that all of them work.
+      // Among the disks below their target, pick the one with the fewest batches, so that all are busy.
       const uint32_t to = std::ranges::min(group, {}, [&](size_t disk) {
         return std::tuple(to_give[disk] >= 0, std::ranges::count(batches, disk, &Batch::to),
                           fills[disk].ratio());

@@ -31,12 +31,12 @@ class DiskBalancer {
   // A few moves of each kind. False: there is nothing to do for now.
   bool Step();
 
-  // An empty order holds the balancing.
+  // An empty order pauses balancing.
   void SetOrder(const proto::DiskBalanceOrder& order);
   proto::DiskMoves TakeReport();
 
  private:
-  // Of one disk under one order.
+  // One source disk's progress under the current order.
   struct Source {
     uint64_t capacity_bytes = 0;  // the largest seen: the space of a moved replica comes back late
     ChunkId cursor;
@@ -56,13 +56,13 @@ class DiskBalancer {
   bool MoveMisplaced(const std::string& storage_class);
   bool Balance(const proto::DiskBalanceOrder& order);
   std::vector<DiskFill> CurrentFills(const proto::DiskBalanceOrder& order);
-  // One for each disk that still has to give. It may be empty.
+  // One batch, possibly empty, for each disk that still has replicas to move away.
   std::vector<Batch> PlanBatches(const proto::DiskBalanceOrder& order);
   // Adds replicas until they have `wanted_bytes`, but never more than `most_bytes`. Returns their bytes.
   uint64_t Fill(Batch* batch, uint64_t wanted_bytes, uint64_t most_bytes);
   void EndPass(Source* source);
   void Account(const Batch& batch);
-  // They end a step in time for new orders and the other kinds of moves.
+  // These options end a step in time for new orders and the other kinds of moves.
   MoveOptions StepOptions(bool yields);
 
   DiskSet& disks_;
@@ -70,7 +70,7 @@ class DiskBalancer {
   const ClientsActive clients_;
   RateLimiter limiter_;
 
-  // Of the thread that steps.
+  // Used only by the thread that calls Step.
   std::map<std::string, ChunkId> class_cursors_;
   uint64_t order_number_ = 0;
   std::map<uint32_t, Source> sources_;

@@ -74,10 +74,10 @@ class DiskTable {
   ServerId former_server(size_t disk) const;
   // Recorded durably on every disk that has no identity yet, or is to be adopted.
   Status SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) const;
-  // The master knows that these disks may have forgotten something.
+  // Sets the minimum epoch, which the master sends once it knows that these disks may have lost writes.
   Status SetEpochFloor(Epoch floor) const;
-  // A disk that this server once had is gone, so what is absent may have been on it. All disks begin as after
-  // a loss of power, until they are given an epoch floor.
+  // Treats all disks as after a power cut until SetEpochFloor. For a server that has lost a disk: a chunk
+  // that is absent may have been on it.
   Status Distrust(const std::string& why) const;
   // Whether a disk failed or lost what was not synced after epoch `since` was given out.
   bool MayHaveForgottenSince(Epoch since) const;
@@ -103,7 +103,7 @@ class DiskTable {
   bool draining(size_t disk) const;
   // It works, responds and is not being drained.
   bool TakesChunks(size_t disk) const;
-  // What States() says of it.
+  // Record the progress that States() reports.
   void NoteDrain(size_t disk, const std::string& note);
   void NoteScrub(const ChunkStore* disk, const ScrubRecord& record, const ScrubOutlook& outlook);
   // Without removed disks. Never waits for a disk: the space is that of the last RefreshUsage.
@@ -135,9 +135,9 @@ class DiskTable {
   Status FailureOf(size_t disk) const { return Working(disk).status(); }
   const Status& open_error(size_t disk) const { return slots_[disk]->open_error; }
   Status HangOf(size_t disk) const;
-  // That of the last RefreshUsage, and what was placed since as if it were of the usual size.
+  // The usage at the last RefreshUsage, plus `usual_bytes` for each chunk placed since.
   StoreUsage ExpectedUsage(size_t disk, uint64_t usual_bytes) const;
-  // Of the class if one has room; then the least busy; then the emptiest.
+  // Prefers a disk of the class that has room, then the least busy, then the emptiest.
   Result<uint32_t> DiskForNewChunk(const std::string& storage_class);
   void NoteIncoming(ChunkId chunk, int disk);  // -1: its sync has ended
   bool IsIncoming(ChunkId chunk, size_t disk) const;
@@ -164,7 +164,7 @@ class DiskTable {
 
   std::span<const std::unique_ptr<Slot>> slots() const { return {slots_.data(), count()}; }
   std::shared_ptr<OpenDisk> OpenAt(size_t disk) const;
-  // Over all disks: one whose chunks happen to be small, or that has none, would else get nearly all new
+  // The mean over all disks. With a mean per disk, one with small chunks or none would get nearly all new
   // ones.
   uint64_t UsualChunkBytes() const;
 

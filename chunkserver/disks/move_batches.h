@@ -33,7 +33,7 @@ class MoveBatches {
   const uint32_t from_;
   const MoveOptions& options_;
   std::vector<Status> results_;
-  // By place. The last one comes first, because it may hold its writer.
+  // Keyed by index, descending: the last move is handled first, because it may be blocking its writer.
   std::map<size_t, std::unique_ptr<ReplicaMove>, std::greater<>> batch_;
   std::set<ChunkId> begun_families_;
 };

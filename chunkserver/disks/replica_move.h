@@ -36,7 +36,7 @@ class ReplicaMove {
   Status Flush();
   Status Switch();
 
-  // After Start. None: it was a superseded copy, and has been erased.
+  // Valid after Start. Nullopt if the replica was a superseded copy and has been erased.
   std::optional<uint32_t> target() const { return to_; }
   uint64_t bytes() const { return bytes_; }
   bool holds_writer() const { return holds_writer_; }

@@ -29,7 +29,7 @@ class Forwarder {
     uint64_t queued_bytes = 0;
   };
 
-  // For every two lanes, as far as the memory allows.
+  // Limits per two lanes, lowered if memory is short.
   static constexpr size_t kMaxBytes = 128u << 20;
   static constexpr size_t kMaxBytesPerTarget = 32u << 20;
   static constexpr size_t kMaxPushesPerTarget = 1024;

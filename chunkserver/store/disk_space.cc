@@ -12,9 +12,9 @@ constexpr uint64_t kCheckpointMemoryBytes = 32ull << 20;
 constexpr uint64_t kMinReserve = 64ull << 20;
 constexpr uint64_t kMaxReserve = 8ull << 30;
 constexpr uint64_t kMaxCheckpointSlack = 8ull << 20;
-// Enough for a checkpoint of what is in memory when one is due, with its slack and a little that came since.
+// Enough for one checkpoint of the in-memory index, with its slack and a few later changes.
 constexpr uint64_t kMaxSpare = 56ull << 20;
-// Left to Reclaim by deletes.
+// Deletes leave this much free for Reclaim.
 constexpr uint64_t kMaxRoomToMove = 1ull << 20;
 constexpr uint64_t kMinSegmentBytes = 4ull << 20;
 constexpr uint64_t kMinCheckpointMemory = 1ull << 20;

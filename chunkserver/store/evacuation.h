@@ -59,12 +59,12 @@ class Evacuator {
   uint64_t defragmented_bytes() const CAIRN_REQUIRES(write_lock) { return defragmented_bytes_; }
 
  private:
-  // Of one chunk: what was written to a segment, and where its records begin, in order.
+  // One chunk's extents in a segment, and the offsets of its records, in order.
   struct Written {
     std::vector<Extent> extents;
     std::vector<LogPosition> records;
   };
-  // What lived of some extents of one segment when it was read.
+  // The parts of some extents of a segment that were still live when they were read.
   struct LiveBytes {
     struct Part {
       Status status;

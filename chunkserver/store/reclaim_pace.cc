@@ -21,7 +21,8 @@ void ReclaimPace::RestFromMoving() {
   moving_since_ns_ = SystemClock::Get()->NowNanos();
 }
 
-// For these bytes alone: checkpoints wait meanwhile, and the one that came before may have taken seconds.
+// Rests only for these bytes, not for the preceding checkpoint: that may have taken seconds, and further
+// checkpoints wait during the rest.
 void ReclaimPace::RestFromGivingBack(uint64_t bytes) {
   moving_since_ns_ = SystemClock::Get()->NowNanos() - static_cast<int64_t>(bytes >> 20) * kDiscardNanosPerMib;
   RestFromMoving();

@@ -59,12 +59,10 @@ Result<ReclaimPlanner::Victims> ReclaimPlanner::ChooseVictims() {
     const auto stuck = stuck_live_.find(number);
     if (damaged_segments_.contains(number) ||
         (stuck != stuck_live_.end() && stuck->second == index_->segments().Get(number).bytes)) {
-      // Stays: what its damaged heads said can be said again by nobody, and a rebuild of the index must find
-      // the hole. Or data in it cannot be read; it goes when that was repaired. Or it cuts off its
-      // predecessor, and goes after that.
+      // Keep the segment. Damaged record heads cannot be rewritten, and an index rebuild must find the gap.
+      // Unreadable data waits for repair. A segment that marks its predecessor's end must outlive it.
     } else if (live == 0 || live * (short_of_space ? 4 : 2) < size * (short_of_space ? 3 : 1)) {
-      // Besides what lives, what has to be said again is written; how much that is, is known only of what
-      // this process said.
+      // Evacuation also rewrites records without data. Their size is known only if this process wrote them.
       const auto said = said_again_.find(number);
       const SegmentUse use = index_->segments().Get(number);
       const uint64_t to_move = use.bytes + use.extents * kMovedHeadBytes;
@@ -85,8 +83,8 @@ Result<ReclaimPlanner::Victims> ReclaimPlanner::ChooseVictims() {
     punch_bytes += size;
     victims.punch.push_back({number, use.bytes});
   }
-  // The oldest first: what was erased has to be said again as long as there are older records of it, so
-  // emptying a segment full of erasures before those that they are about gains nothing, again and again.
+  // The oldest first. An erasure record is rewritten while older records of its chunk exist, so emptying its
+  // segment before theirs would gain nothing.
   uint64_t moved = 0;
   for (const Candidate& candidate : mostly_dead) {
     if (moved > 0 && moved + candidate.to_write > kMaxMovedPerCall) break;
@@ -166,9 +164,8 @@ Result<uint64_t> ReclaimPlanner::OccupiedBytes(uint32_t number) {
   return bytes;
 }
 
-// What a segment holds that emptying it would only write once more. Some of what was said again need not be
-// any more when older segments are gone, so it is looked at again after a number of those that keeps the
-// writing small beside what is given back.
+// The bytes that emptying a segment would only write again. Some of those records become obsolete as older
+// segments go, so the figure expires after enough removals to pay for another rewrite.
 uint64_t ReclaimPlanner::KeptBytesOf(uint32_t number) const {
   const auto said = said_again_.find(number);
   const bool holds =

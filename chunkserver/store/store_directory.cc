@@ -76,8 +76,7 @@ Result<LastStop> StoreDirectory::BeginRun(Contents contents) {
   }
 
   DiskState state;
-  // A start that ends before the log was replayed is followed by one that has to know of the loss of power,
-  // too.
+  // If this run dies before the replay ends, the next one must still see the power cut.
   state.boot = stop == LastStop::kPowerLoss ? Uuid{} : boot;
   state.clean = false;
   state.amnesic =
@@ -166,7 +165,7 @@ Status StoreDirectory::SetAmnesic() {
 }
 
 Status StoreDirectory::ClearAmnesic() {
-  // A failure meanwhile makes the disk amnesic anew; that must not be taken back.
+  // If the disk has failed meanwhile, it may have lost writes again, so the flag stays.
   CAIRN_RETURN_IF_ERROR(UpdateState([&](DiskState* state) {
     if (health_.failed()) return;
     state->amnesic = false;

@@ -30,7 +30,7 @@ class CopyBatch {
   };
 
   Status CopySource(const CopyOperand& from, bool several);
-  // Adds to copied_ what was passed over, but written through another name. Returns the number of the others.
+  // Adds skipped files to copied_ if they were written through another name. Returns how many stay skipped.
   size_t AddOverwritten(Tree& to);
   void CopyStandardInput(const CopyOperand& from);
   Status CopyToStandardOutput(const CopyOperand& from);

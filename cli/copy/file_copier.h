@@ -28,7 +28,7 @@ enum class CopyOutcome : uint8_t {
 
 class FileCopier {
  public:
-  // Only --jobs large files hold one at a time, which bounds the buffers in use.
+  // A permit to copy a large file. There are only --jobs of them, which bounds the buffers in use.
   class Turn {
    public:
     Turn(FileCopier& files, const CopyTask& task);

@@ -20,7 +20,7 @@ class CopyReporter {
   void Report(const Status& status);
   // The same, but a failure that each further file would wait for too stops the copy.
   void Report(const Status& status, Tree& from, Tree& to);
-  // Also by a signal.
+  // True after a fatal error or a signal.
   bool stopped() const { return gave_up_ || Interrupted(); }
   void Warn(const std::string& message);
   // Of a hard link that had to become a file of its own.

@@ -23,7 +23,7 @@ bool IsPartName(const std::string& name);
 // a day.
 bool IsAbandoned(const std::string& name, const client::Attributes& attr);
 inline constexpr size_t kNamesSearchedForOneFile = 2000;
-// Removes those among the directory's first `limit` entries that were to get a name that `copied` accepts.
+// Removes abandoned temporary files among the first `limit` entries, if `copied` accepts their final name.
 void RemoveAbandoned(Tree& tree, const std::string& directory, size_t limit,
                      const std::function<bool(const std::string&)>& copied);
 // Has `make` create something under a temporary name, which then takes the place of `path`.

@@ -21,7 +21,7 @@ inline Result<std::shared_ptr<identity::Keyring>> OpenKeyring(const Context& con
                                   .masters = std::move(masters)});
 }
 
-// Whoever names an identity means to act with its rights, unless they name the admin token as well.
+// An explicit identity disables the admin token, unless the token was given explicitly too.
 inline bool MayShowToken(const Context& context) {
   const auto is_set = [](const char* name) {
     const char* value = std::getenv(name);

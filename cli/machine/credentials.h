@@ -9,7 +9,7 @@ namespace cairn::cli {
 
 // Gets those that are missing. Needs a recent ENROL.
 Status FetchMachineIdentities(MachineChanges& changes);
-// Moves those that an enrolment made, or another authority, to where no program looks.
+// Moves identities aside that came from an enrolment or from another certificate authority.
 Status RetireMachineIdentities(MachineChanges& changes);
 // Moves the metadata and keys of a stopped master aside, so that it seeds itself.
 Status RetireMasterData(MachineChanges& changes);

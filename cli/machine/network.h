@@ -14,7 +14,7 @@ namespace cairn::cli {
 std::string ShortHostName();
 // The address from which it reaches one of `masters`. Failing that, the default route's, or its only one.
 Result<std::string> ChooseOwnAddress(const std::vector<std::string>& masters);
-// Whether other machines can mean this one by `host`.
+// Checks that `host` is an address at which other machines can reach this one.
 Status CheckOwnAddress(const std::string& host);
 Status CheckPeerAddress(const std::string& host);
 // All interfaces, with IPv6 if `host` needs it.

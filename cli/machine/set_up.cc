@@ -272,7 +272,7 @@ class MachineSetUp {
   }
 
   void Preview(bool token_suits) {
-    // What is known to be wrong is replaced, so that the leader still tells what else is.
+    // Replace invalid values by placeholders, so that the leader still reports the other problems.
     proto::MachineRequest request = Application(proto::MachineRequest::PREVIEW);
     if (!identity::CheckMachineName(plan_.name).ok()) request.set_name("name.invalid");
     if (!identity::CheckMachineHost(plan_.host).ok()) request.set_host(kNoMachinesAddress);

@@ -12,7 +12,7 @@ namespace cairn::cli {
 
 // `flags` has no roles yet. An error's message may have several lines.
 Status InitMachine(const Context& context, MachineChanges& changes, const MachinePlan& flags);
-// For a member, a token without secret and roles will do.
+// A machine that has joined already may pass a token without a secret or roles.
 Status JoinMachine(MachineChanges& changes, const MachinePlan& flags, const proto::JoinToken& token);
 
 }  // namespace cairn::cli

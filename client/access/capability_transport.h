@@ -81,7 +81,7 @@ class CapabilityTransport final : public Transport, public std::enable_shared_fr
   void AskMaster(Request& request) const;
   // Moves a held request to the sent ones, unless it has to wait.
   bool TrySend(Queue& queue, Requests::iterator held, int64_t now_ns) CAIRN_REQUIRES(mu_);
-  // Whom to pass the reply on to; null if the request is sent again.
+  // Returns the callback for the reply, or null if the request is sent again.
   Callback OnReply(Queue& queue, uint64_t id, uint32_t refusals, bool expired) CAIRN_EXCLUDES(mu_);
   void SendHeld() CAIRN_EXCLUDES(mu_);
   void GiveUp(Queue& queue, Requests::iterator held) CAIRN_REQUIRES(mu_);

@@ -70,8 +70,7 @@ Result<std::vector<CopyPart>> CopyPlanner::Plan(uint64_t offset, uint64_t length
   return parts;
 }
 
-// From *at on, at most to `end`, both in this chunk; moves *at. False: what comes now has no exact name at
-// the moment.
+// Plans [*at, end) within this chunk, and advances *at. False: the next bytes have no exact version now.
 Result<bool> CopyPlanner::PlanChunk(uint64_t index, uint64_t end, uint64_t* at,
                                     std::vector<CopyPart>* parts) {
   const uint64_t begin = index * shape_.chunk_bytes();
@@ -101,7 +100,7 @@ Result<bool> CopyPlanner::PlanChunk(uint64_t index, uint64_t end, uint64_t* at,
       AddPart(parts, data);
       if (parts->size() >= kMaxParts) return true;
     }
-    // Behind the last range that was told there is a hole, as far as everything was told.
+    // After the last extent there is a hole, as far as the reply is complete.
     const uint64_t told =
         extents->complete_to < extents->chunk_length ? begin + extents->complete_to : data_end;
     const uint64_t hole_to = std::min(data_end, told);
@@ -109,8 +108,7 @@ Result<bool> CopyPlanner::PlanChunk(uint64_t index, uint64_t end, uint64_t* at,
       AddPart(parts, {.kind = CopyPart::kHole, .length = hole_to - *at});
       *at = hole_to;
     }
-    // The rest with the next request, of a chunk that is looked up again; an answer that says nothing is
-    // none.
+    // The caller looks the chunk up again for the rest. A reply that brings no progress is a failure.
     if (*at < data_end) return *at > from_here;
   }
   if (end > *at) AddPart(parts, {.kind = CopyPart::kHole, .length = end - *at});

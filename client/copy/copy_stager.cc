@@ -54,7 +54,7 @@ std::shared_ptr<StagedPiece> CopyStager::Stage(ChunkState& chunk, const CopyPart
   for (ServerId server : config.members) {
     if (chunk.writer != nullptr && !chunk.writer->is_live(server)) continue;
     piece->members[server];
-    // Not longer than a member that says nothing is waited for: the bytes can still be written another way.
+    // Use the timeout for a silent replica: the client can still write the bytes itself.
     caller_.Call(server, MessageType::kStage, meta, {}, PatienceMs(options_) / 3,
                  [self = monitor_.Pin(this), piece, server](
                      const Status& transport, std::span<const std::byte> reply, const net::SharedBytes&) {

@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kMaxPieces = 64;    // asked for
 constexpr size_t kMaxWritten = 512;  // and of those that are not on W replicas yet
-// What a copy within one file waits for members that a quorum does without.
+// How long a copy within one file waits for the replicas beyond the quorum.
 constexpr int64_t kLastMemberNanos = 200 * kNanosPerMilli;
 
 }  // namespace
@@ -127,8 +127,8 @@ bool PartsCopy::Issue() {
   return any;
 }
 
-// With the first mutation of the chunk its stamp is another one: nothing can be staged any more then, and a
-// member that still had to would be left out of the chunk.
+// The first mutation changes the source's version. Nothing can be staged after it, and a replica that is
+// still staging would be dropped.
 bool PartsCopy::AllStaged() {
   if (part_ < request_.parts.size() && !ended_) return false;
   bool answered = true;

@@ -56,7 +56,7 @@ class CommitSender {
 
   // Commits held attributes before the master sets others. Enters the gate and takes order_mu itself.
   Status TellHeld(const FilePtr& file);
-  // The same before the master checks a permission on the inode: it must know what was given.
+  // Commits a locally widened mode before the master checks a permission on the inode.
   Status TellRights(InodeId inode);
 
  private:

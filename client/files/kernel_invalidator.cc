@@ -74,8 +74,8 @@ void KernelInvalidator::InvalidateInode(const Exposure& exposure) {
   if (exposure.pages) {
     InvalidateInodeBounded(exposure.inode, files_->Find(exposure.inode));
   } else {
-    // Attributes alone wait for nobody in the kernel. Many thousand such leases a second are given back while
-    // a large tree is listed.
+    // Invalidating only attributes never blocks in the kernel. Listing a large tree returns thousands of such
+    // leases a second.
     listener_->InvalidateInode(exposure.inode, false);
   }
 }
@@ -110,7 +110,7 @@ bool KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& fil
     work->Finish();
   });
   const auto give_up = steady_clock::now() + kPagesWait;
-  // To drop many pages takes a while without anybody in the way.
+  // Dropping many pages takes time even without contention.
   const auto for_pages = file ? milliseconds(file->data->Size() / kPageBytesPerMilli) : milliseconds(0);
   bool blocked = false;
   while (!work->WaitFor(kPagesWaitContended + std::min(for_pages, kMostForPages))) {
@@ -136,7 +136,7 @@ void KernelInvalidator::InvalidateLater(InodeId inode) {
   Run([this, inode] { listener_->InvalidateInode(inode, /*data=*/true); });
 }
 
-// The kernel follows the changes that it asks for by itself, but of this one it believes that it failed.
+// The kernel updates its caches for its own requests, but it believes that this one failed.
 void KernelInvalidator::InvalidateUnawaited(const proto::Reply& reply) {
   if (listener_ == nullptr || reply.log_index() == 0 ||
       (!reply.has_entry() && !reply.has_remove() && !reply.has_layout()))
@@ -155,8 +155,8 @@ void KernelInvalidator::InvalidateUnawaited(const proto::Reply& reply) {
   });
 }
 
-// The kernel drops pages in their order, and stops at one that is locked. If that is for operations which
-// wait for the lease, the others go without it. False: nobody waits.
+// The kernel drops pages in order and blocks at a locked one. So this drops all but the pages of operations
+// that wait for the lease. Returns false if there are no such operations.
 bool KernelInvalidator::InvalidateAround(InodeId inode, OpenFile& file) {
   std::vector<std::pair<uint64_t, uint64_t>> awaited;
   {

@@ -25,7 +25,7 @@ class KernelInvalidator {
   // Finishes what is queued and ends the threads.
   void Stop();
 
-  // What the kernel may have of an inode whose lease ends: its names, then its attributes and pages.
+  // For an inode whose lease ends: invalidates its names, then its attributes and pages.
   void InvalidateExposure(const Exposure& exposure);
   void InvalidateNames(const Exposure& exposure);
   void InvalidateInode(const Exposure& exposure);

@@ -32,7 +32,7 @@ struct LeaseNeed {
   // Where in the file it works, for the layout that comes with the lease and the chunk that is announced with
   // it.
   std::optional<uint64_t> offset;
-  // Of what is read or written there: the kernel may have these pages locked until it is answered.
+  // The length of the read or write. The kernel may keep these pages locked until the reply.
   uint64_t length = 0;
   bool truncate_to_zero = false;
   bool open_for_write = false;     // the truncation is through a descriptor
@@ -65,7 +65,7 @@ class LeaseGate {
  private:
   // On success the caller is inside the gate.
   Status Acquire(const FilePtr& file, const LeaseNeed& need, const Caller& caller);
-  // Notes what read and write leases are asked for in turn (OpenFile::reads_before_writes).
+  // Detects a read lease that is followed by a write lease (OpenFile::reads_before_writes).
   void NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_before);
   // False: there is another lease by now, or the caller was interrupted.
   bool AttachEntered(OpenFile& file, const HeldLease& held);

@@ -101,7 +101,7 @@ void LeaseLowering::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool o
       unreachable |= WorthAnotherTry(item.result);
       FinishLowering(item);
     }
-    // A client that ends does not wait once per batch for a master that is not there: it recovers what stays.
+    // At shutdown, do not wait for an absent master once per batch. It recovers the remaining files.
     if (unreachable && shutdown_->stopping()) return;
     if (!unreachable) shutdown_->NoteProgress();
   }
@@ -127,11 +127,11 @@ bool LeaseLowering::Again(const FilePtr& file, Attempts* attempts, uint64_t offs
   const bool closed =
       attempts->made > 2 && attached.kind == LeaseKind::kWrite && attached.number == attempts->lease;
   attempts->lease = attached.number;
-  // A transition that came in between, or another thread that was given more: under the next lease it works.
+  // A lease transition or another thread interfered, so retry under the next lease.
   if (!closed) return attempts->made <= kMostAttempts;
   if (++attempts->in_vain > kAttempts) return false;
-  // The chunks of this lease are closed: giving it back was begun and could not be told to the master. Only a
-  // new one helps, whoever reads here meanwhile.
+  // This lease's chunks are closed, because its return began but did not reach the master. Writing needs a
+  // new lease, even if readers are using this one.
   const Acquiring waiting(*file, offset, length);
   LowerIdle({file}, LeaseKind::kNone, /*only_if_idle=*/false);
   return true;
@@ -213,8 +213,7 @@ void LeaseLowering::FinishLowering(CommitItem& item) {
       cache_->Lower(file->inode, item.lease, std::move(layout));
     } else {
       (void)access_times_->DropLease(file->inode, item.lease);  // a file exposes no names
-      // Also when the commit was refused: on record as the holder, this client would be given the very lease
-      // that it has dropped.
+      // Even after a refused commit, or the master would grant this client the dropped lease again.
       if (!shutdown_->stopping()) PostRelease(*file, item.lease);
       dropped = true;
     }
@@ -225,8 +224,8 @@ void LeaseLowering::FinishLowering(CommitItem& item) {
     file->idle_since_ns = clock_->NowNanos();
   }
   const bool done = item.result.ok() || !WorthAnotherTry(item.result);
-  // The kernel may hold pages of writes that were refused, and would show them under the next lease: before
-  // anybody enters again, and once more for a reader that had one locked meanwhile.
+  // The kernel may cache pages of refused writes. Drop them before the gate opens, and again afterwards in
+  // case a reader had one locked.
   if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
   EndTransition(*file);
   if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);

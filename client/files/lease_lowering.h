@@ -53,7 +53,7 @@ class LeaseLowering {
   void SealForCommit(CommitItem& item);
   // Acts on the master's answer and opens the gate.
   void FinishLowering(CommitItem& item);
-  // What is left of a lease that this client does not use any more.
+  // Releases a lease that this client no longer uses, without waiting.
   void PostRelease(OpenFile& file, uint64_t lease);
 
   Session* const session_;

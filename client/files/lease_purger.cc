@@ -73,8 +73,8 @@ bool LeasePurger::AttachedToLostLease(const OpenFile& file) const {
 
 void LeasePurger::DropLost(std::vector<Exposure> exposures) {
   if (!rules_.Hold(ClientRule::kLostSessionPurges)) exposures.clear();
-  // Others may be writing already. Once more below: who was inside meanwhile may have brought pages back.
-  // What is open first: its pages are read without asking.
+  // Other clients may be writing already. Open files go first, since their pages are read without a request.
+  // This is repeated below, because running operations may bring pages back.
   std::stable_partition(exposures.begin(), exposures.end(),
                         [this](const Exposure& exposure) { return files_->Find(exposure.inode) != nullptr; });
   for (const Exposure& exposure : exposures) kernel_->InvalidateInode(exposure);

@@ -24,7 +24,7 @@ class LeasePurger {
   void PurgeRejected(const proto::HelloReply& reply, bool restarted, bool lost_tail);
   // The session was lost.
   void PurgeAll();
-  // What went with the lease on a snapshot's root, if anything did.
+  // Purges the inodes that were cached under a lost lease on their snapshot's root.
   void PurgeUncovered();
   // Whether the kernel may still have pages from under a lost lease.
   bool purging() const { return purges_ != 0; }

@@ -14,7 +14,7 @@
 
 namespace cairn::client {
 
-// Was the request not carried out for a reason that passes?
+// Whether the request was refused for a transient reason.
 bool WorthAnotherTry(const Status& status);
 
 class MasterCalls final : public MasterPort {
@@ -25,7 +25,7 @@ class MasterCalls final : public MasterPort {
 
   // Sends on behalf of `caller`; with groups when the master asks for them.
   Result<proto::Reply> CallAs(const Caller& caller, proto::Request request, OnReplyFn on_reply = nullptr);
-  // What the client does for itself: leases, layouts, commits.
+  // For the client's own requests: leases, layouts and commits.
   Result<proto::Reply> CallSystem(proto::Request request, OnReplyFn on_reply = nullptr,
                                   int64_t timeout_ms = 0);
 

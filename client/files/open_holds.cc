@@ -11,7 +11,7 @@ Status OpenHolds::ReleaseFile(const FilePtr& file) {
   if (!released.last) return Status::Ok();
   if (!released.orphan) {
     if (released.held_at_master) {
-      // The master keeps its chunks for our sake when the last name goes: it may stop doing so.
+      // The master no longer needs to keep the file for this session after an unlink.
       CloseLater(file->inode);
     }
     files_->DropIfUnused(file);

@@ -86,8 +86,7 @@ uint64_t RecallHandler::FinishRecall(const proto::RecallItem& item, proto::Recal
     MutexLock lock(mu_);
     running_recalls_.erase({item.inode(), item.number(), item.keep()});
     const auto [it, fresh] = answered_recalls_.try_emplace(item.inode());
-    // Lowered first and given back now: if the answer to the lowering did not arrive, its commit is needed
-    // here.
+    // The lease was downgraded before. That answer may have been lost, so repeat its commit.
     if (!fresh && !answer.has_commit() && it->second.answer.number() == item.number() &&
         it->second.answer.has_commit()) {
       *answer.mutable_commit() = it->second.answer.commit();
@@ -149,9 +148,8 @@ bool RecallHandler::MayReadOn(const proto::RecallItem& item) {
   return item.keep() == proto::LEASE_READ && cache_->Lease(InodeId(item.inode())).number >= item.number();
 }
 
-// A lease that changed hands for every record of a burst would cost each of them a hand-over. So it stays for
-// a moment after it was granted, while one operation closely follows the other. Who takes turns with another
-// mount is not at it any more when the recall comes, and gives it back at once.
+// Keeps a new lease briefly while operations follow each other closely, so that a burst does not pay a
+// hand-over per record. A writer that alternates with another mount is idle, and returns it at once.
 void RecallHandler::LetBurstGoOn(OpenFile& file, milliseconds allowed_turn) {
   while (!shutdown_->stopping()) {
     const uint64_t dirty_bytes = allowed_turn.count() == 0 ? 0 : file.data->DirtyBytes();
@@ -298,8 +296,8 @@ uint64_t RecallHandler::DropPagesUnderLease(const FilePtr& file) {
 PendingCommit RecallHandler::FlushForRecall(const FilePtr& file,
                                             const std::function<void(uint64_t)>& progress, bool* keep_read) {
   PendingCommit commit;
-  // Also when the last name is going: others may have the file open, and the removal may still fail. Whoever
-  // only looks at the file does not wait for chunkservers.
+  // Flush even before an unlink: others may have the file open, and the unlink may fail. Unlock meanwhile, so
+  // that stat does not wait for chunkservers.
   file->attach_mu.unlock();
   auto sealed = rules_.Hold(ClientRule::kFlushBeforeAnswer) ? file->data->FlushAndSeal(progress)
                                                             : Result<PendingCommit>(file->data->TakeCommit());

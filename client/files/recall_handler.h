@@ -91,7 +91,7 @@ class RecallHandler {
   // A function of the dirty bytes left, which reports to the master once a second.
   std::function<void(uint64_t)> ProgressReporter(OpenFile& file, const proto::RecallItem& item);
   void LetBurstGoOn(OpenFile& file, std::chrono::milliseconds allowed_turn);
-  // What is returned lives until the answer is on its way.
+  // The caller keeps the result alive until the answer has been sent.
   [[nodiscard]] std::shared_ptr<const void> ReturnLease(const FilePtr& file, const proto::RecallItem& item,
                                                         proto::RecallReply* answer);
   // Returns OpenFile::entered as it was before the last pass.

@@ -60,8 +60,8 @@ void WriteBack::Main(int64_t started_ns) {
   uint64_t full_rounds = 0;
   std::vector<InodeId> sealing;
   while (true) {
-    // Answers to seals come within milliseconds; then the leases can go. The many files that were closed
-    // since are not looked at for that.
+    // Seals are confirmed within milliseconds, so wake early to release those files' leases. Such a round
+    // skips all other files.
     const auto until = sealing.empty()
                            ? full_round_due
                            : std::min(full_round_due, steady_clock::now() + milliseconds(kSealAnswersMs));
@@ -128,7 +128,7 @@ std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Roun
         item.lease = file->attached.number;
       }
       if (!*use) {
-        // Its lease is gone; unless it comes back there is nothing to say.
+        // The lease is gone, so there is nothing to commit.
         MutexLock lock(file->mu);
         file->written = false;
         continue;
@@ -188,8 +188,7 @@ WriteBack::Due WriteBack::FindDue(const std::vector<FilePtr>& files, Round round
       continue;
     }
     if (closed && seals.failed && !everything) {
-      // Its programs heard of it at the latest when they closed it. What is kept longer takes the room of
-      // those who can write.
+      // close has reported the failure. Keeping the data longer would take buffers from healthy files.
       MutexLock lock(file->mu);
       if (now - file->idle_since_ns > options_.write_timeout_ms * kNanosPerMilli) {
         file->idle_since_ns = now;

@@ -49,8 +49,7 @@ class WriteBack {
   void CommitEverything();
 
  private:
-  // Whose changes are told: of closed files, of open ones too, or all of them now, waiting for files that are
-  // busy.
+  // Which files a round commits: closed ones, open ones too, or all, waiting for those that are busy.
   enum class Round : uint8_t { kClosed, kOpenToo, kEverything };
   struct Due {
     std::vector<FilePtr> lower;

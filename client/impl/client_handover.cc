@@ -95,8 +95,8 @@ Status ClientHandover::Settle() {
     if (ThreadInterrupted()) return {StatusCode::kInterrupted, "writes are still being sealed"};
   }
   client_.access_times_.PostAccessTimes();
-  // Its answer also proves that those to recalls have arrived. MasterCalls::Sync would use up the report of a
-  // loss.
+  // The reply also proves that earlier answers to recalls have arrived. MasterCalls::Sync would consume the
+  // report of a loss.
   proto::Request sync;
   sync.mutable_sync();
   return client_.master_.CallSystem(std::move(sync)).status();

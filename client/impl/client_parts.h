@@ -48,8 +48,8 @@ struct ClientParts {
   int64_t lock_hold_back_ms = 20;  // the kernel's delay in telling of the end of an open file
   int64_t idle_lease_ms = 1'000;   // a write lease without open files is sealed and lowered after
   int64_t idle_chunk_ms = 1'000;   // a chunk of an open file is sealed after
-  // A write lease that is recalled while it is made use of stays so long after it was granted, and no longer
-  // than that between two operations.
+  // A recalled write lease is kept for up to burst_us after its grant, while operations are at most
+  // burst_gap_us apart.
   int64_t burst_us = 2'000;
   int64_t burst_gap_us = 100;
   ClientRules rules;

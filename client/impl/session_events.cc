@@ -11,7 +11,7 @@
 namespace cairn::client {
 namespace {
 
-// More than a mount keeps by default; some 2 MiB of a Hello, of which 32 are taken.
+// These take about 2 MiB of a Hello, whose limit is 32 MiB.
 constexpr size_t kMaxClaims = 100'000;
 
 }  // namespace
@@ -43,7 +43,7 @@ ResumeClaims SessionEvents::Claims(bool resuming) {
   claimed_open_.clear();
   files_->ForEach([&](OpenFile& file) {
     MutexLock file_lock(file.mu);
-    // Under a lease that it knows of the master asks whether the file is open. Any other one has to be named.
+    // For a claimed lease, a recall tells the master that the file is open. Other open files must be listed.
     if (file.handles == 0) return;
     if (resuming && !file.held_at_master && cache_->Claimed(file.inode)) {
       claimed_open_.insert(file.inode.value());

@@ -108,9 +108,8 @@ void LayoutCache::Install(ChunkPlace place) {
 void LayoutCache::InstallLookedUp(ChunkPlace place) {
   ChunkLayout& chunk = MutableEntry(place.index);
   if (listener_->HasWriter(place.index)) return;  // this client knows better
-  // An answer from before the chunk was opened again, or before the master heard of its seal: in that epoch
-  // nothing can be written any more. What is known here holds, also if it was to be asked for: without a
-  // place the chunk would be taken for a hole.
+  // Ignore a reply from before the chunk was reopened or its seal recorded: that epoch takes no more writes.
+  // Keep the cached place even if it was due for a lookup, or the chunk would read as a hole.
   const bool unsealed =
       !place.sealed.epoch && chunk.place.sealed.epoch && chunk.place.sealed.epoch == place.config.epoch;
   if (place.chunk && chunk.place.chunk == place.chunk &&

@@ -11,7 +11,7 @@
 namespace cairn::client {
 namespace {
 
-// Attributes are fetched so many times while this client gives back one write lease after the other.
+// How often to fetch attributes again while this client keeps returning write leases.
 constexpr int kFetches = 16;
 
 // How long the kernel may keep what the lease covers for `covered_ns`. Without the rule: the fixed second
@@ -103,8 +103,8 @@ Result<Entry> AttributeReader::CachedOrFetched(const Caller& caller, InodeId ino
 Entry AttributeReader::EntryOf(InodeId inode, const proto::Attr* fallback) {
   const FilePtr file = files_->Find(inode);
   if (!file) return UnbufferedEntry(inode, fallback);
-  // What was written goes from the file's data into the cache when its lease ends: seen in one of them, for
-  // who looks at both at one moment.
+  // When the lease ends, size and times move from the file's data to the cache. The lock makes sure that they
+  // are seen in one of the two.
   MutexLock lock(file->attach_mu);
   Entry entry = UnbufferedEntry(inode, fallback);
   if (file->attached.kind == LeaseKind::kWrite && entry.attr.type == FileType::kRegular)
@@ -142,8 +142,8 @@ Entry AttributeReader::UnbufferedEntry(InodeId inode, const proto::Attr* fallbac
   return entry;
 }
 
-// What the master has on record of a file lacks what this client writes. The cache adds that, as long as
-// there is a lease; when one was given back while the answer was under way, the answer may be of before that.
+// The master's attributes lack this client's uncommitted writes, which are added while the lease is held. If
+// a lease was returned while the request was in flight, the reply may predate its commit.
 bool AttributeReader::MayBelieve(const proto::Attr& told, uint64_t detached_before) const {
   if (told.type() != proto::REGULAR) return true;
   if (const FilePtr file = files_->Find(InodeId(told.inode()))) {

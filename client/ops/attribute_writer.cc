@@ -105,7 +105,7 @@ Result<Entry> AttributeWriter::SetAttr(const Caller& caller, InodeId inode, cons
 
 Result<std::optional<Entry>> AttributeWriter::HoldAttributes(const Caller& caller, const FilePtr& file,
                                                              const SetAttributes& change) {
-  // Inside the gate no lease ends, and with the order no commit is on its way.
+  // The gate keeps the lease from ending, and order_mu excludes a commit in flight.
   CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->EnterIfHolding(file, DeadlineAfter(request_timeout_ms_)));
   if (!use) return std::optional<Entry>();
   std::unique_lock order(file->order_mu, std::defer_lock);
@@ -140,10 +140,10 @@ bool AttributeWriter::DecidesAlone(const NodeView& view, const Caller& caller,
                                    const SetAttributes& change) const {
   const Attributes& attr = view.attr;
   if (view.lease.kind != LeaseKind::kWrite || change.size || change.kill_priv) return false;
-  // As the master: the owner or root, who may be somebody else there.
+  // The master's rule: only the owner or root, and the master may map the caller to another user.
   if (session_->rights().Replaces(caller) || (caller.uid != 0 && caller.uid != attr.uid)) return false;
   if (caller.uid != attr.uid && (~CapabilitiesOf(caller) & (kCapFowner | kCapChown)) != 0) return false;
-  // The master takes the set-group-id bit away from who is not in the group.
+  // The master clears the set-group-id bit if the caller is not in the group.
   if (change.mode && (!OnlyGivesRights(view, *change.mode) || (attr.mode & S_ISGID) != 0)) return false;
   if (change.mode && *change.mode != attr.mode && !session_->takes_modes()) return false;
   if (!change.uid && !change.gid) return true;

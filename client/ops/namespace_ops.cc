@@ -140,13 +140,12 @@ Result<proto::Reply> NamespaceOps::RemoveName(const Caller& caller, InodeId pare
                                               const std::function<Status()>& before_replacing,
                                               const RemovalRequest& request) {
   for (int attempt = 1;; ++attempt) {
-    // Whether the file is open here decides if its chunks survive. So the master is told which file that was
-    // found out of: others may have put another one under the name.
+    // The chunks survive if the file is open here. The request names the inode that was checked, because
+    // another client may have replaced it.
     InodeId child(kNoInode);
     const LeaseCache::Name known =
         attempt == 1 ? cache_->FindName(parent, name, &child) : LeaseCache::Name::kUnknown;
-    // Worth the round trip, which callers that looked it up do not pay. What something is renamed to is
-    // mostly a new name.
+    // The lookup is worth a round trip, except for the target of a rename, which is usually a new name.
     if (known == LeaseCache::Name::kUnknown && (attempt > 1 || !before_replacing)) {
       const auto found = lookups_->Lookup(caller, parent, name);
       child = found.ok() ? found->attr.inode : InodeId(kNoInode);
@@ -160,7 +159,7 @@ Result<proto::Reply> NamespaceOps::RemoveName(const Caller& caller, InodeId pare
     if (cached.type == FileType::kSymlink) {
       if (auto read = lookups_->ReadLink(caller, child); read.ok()) target = *std::move(read);
     }
-    // The last attempt claims that it is open: then it is kept until the answer is here, whichever it is.
+    // The last attempt claims that the file is open, so the master keeps whichever inode has the name.
     const OpenFileTable::Leaving leaving =
         attempt == kRemovalAttempts ? OpenFileTable::Leaving() : files_->LeaveIfClosed(child);
     const bool open_here = !leaving;

@@ -42,8 +42,8 @@ class NamespaceOps {
 
   Result<Entry> MakeEntry(const Caller& caller, proto::Request request, InodeId parent,
                           const std::string& name);
-  // Asks the master for what takes `name` away from a file; `request` makes it for the inode that the name
-  // leads to. A rename gives `before_replacing`, which runs if the name exists.
+  // Sends an unlink or rename that removes `name`. `request` builds it for the inode that has the name. A
+  // rename passes `before_replacing`, which runs if the name exists.
   Result<proto::Reply> RemoveName(const Caller& caller, InodeId parent, const std::string& name,
                                   const std::function<Status()>& before_replacing,
                                   const RemovalRequest& request);

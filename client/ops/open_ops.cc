@@ -62,7 +62,7 @@ Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std:
     auto handle = Open(caller, found->attr.inode, flags);
     if (handle.code() == StatusCode::kStaleHandle) continue;
     if (!handle.ok()) return handle.status();
-    // Its lease may be gone again already: who else opens it writes as well.
+    // Another writer may have recalled the lease already.
     auto entry = attributes_->CachedOrFetched(caller, found->attr.inode);
     if (!entry.ok()) {
       (void)Close(*handle);  // nothing was written
@@ -198,8 +198,7 @@ Result<Attributes> OpenOps::LeasedAttributes(const Caller& caller, const FilePtr
       const auto left = std::chrono::duration_cast<milliseconds>(deadline - steady_clock::now()).count();
       CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(left));
     }
-    // Under a lease a recall asks whether the file is open here, and its handle is counted already. One that
-    // has come may have asked before that.
+    // With a valid lease, any future recall will see this handle. A recall that has begun may have missed it.
     const Entry cached = attributes_->EntryOf(file->inode, nullptr);
     if (cached.attr.inode == file->inode && cached.valid_ns > 0) return cached.attr;
     if (!first) std::this_thread::sleep_for(milliseconds(1));

@@ -36,8 +36,7 @@ Result<size_t> ReadOps::Read(Handle number, uint64_t offset, std::span<std::byte
                              const std::optional<StatusFlags>& now) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle || !handle->flags.read) return BadHandle();
-  // Of a file that was written here the kernel lacks the pages that were written in parts. If that is the
-  // last alone, it is here, too.
+  // After a local write the kernel lacks the partly written pages. WrittenTails has the last one.
   const auto only_tail = [&] {
     return buffer.size() <= WrittenTails::kPageBytes && cache_->MayHavePages(handle->file->inode);
   };
@@ -95,8 +94,8 @@ Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<
       lapsed = read.ok() && !session_->ConfirmLeases();
       return read;
     });
-    // Not everything that is read is looked at by a chunkserver, which would know of a newer stamp: who was
-    // stopped since he entered may have read under a lease that was over meanwhile.
+    // Cached and local reads pass no chunkserver that would notice a newer version. If the process was
+    // paused, the lease may have expired during the read.
     if (result.ok() && lapsed) result = LeaseEndedDuringRead();
     if (result.ok()) access_times_->NoteRead(handle, no_atime);  // under the lease
     if (result.code() != StatusCode::kLeaseLost) return result;

@@ -53,15 +53,14 @@ class SyncOps {
   void NoteChanges(const proto::Request& request, const proto::Reply& reply);
 
  private:
-  // The part of a sync that concerns the master: tells it what there is to tell, and waits for its disk where
-  // that is needed.
+  // The metadata half of a sync: commits pending changes, and waits for the master's disk if necessary.
   Status SyncMasterFor(const FilePtr& file, bool data_only);
   // On the disks of W replicas, as far as it is known here.
   bool DataDurable(OpenFile& file);
   // Everything that this client knows to be recorded of the file, its lease and its open chunks is on the
   // master's disk.
   bool MetadataDurable(OpenFile& file, uint64_t tenure);
-  // What the master was not told yet is found by a recovery, too.
+  // Whether recovery could reconstruct all uncommitted changes from the replicas.
   bool CommitCanWait(OpenFile& file, bool data_only);
   void NoteSynced(OpenFile& file, uint64_t tenure);
 

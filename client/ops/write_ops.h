@@ -47,8 +47,8 @@ class WriteOps {
 
   // Buffers a write for a handle that was found and checked. With `append`, moves *offset to the end.
   Status WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append);
-  // What O_DIRECT and O_SYNC add to a write; the file's error, if it has one by now, in place of `status`.
-  // `errors`: the file's WriteError::number before the write. The range is as in FlushFile.
+  // Flushes or syncs after a write with O_DIRECT or O_SYNC. Returns the file's error if it has a new one, or
+  // else `status`. `errors`: the file's WriteError::number before the write. The range is as in FlushFile.
   Status AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors,
                     uint64_t offset = 0, uint64_t length = 0);
   // `open_for_write`: through a descriptor, so the file's mode is not checked.

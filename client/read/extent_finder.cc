@@ -11,7 +11,7 @@
 namespace cairn::client {
 namespace {
 
-// A replica that says nothing for so long has its turn over while there are others.
+// After this much silence, ask the next replica if there is one.
 constexpr int64_t kPatienceMs = 1000;
 
 struct Answer {

@@ -28,7 +28,7 @@ class ExtentFinder {
 
   // See FileData::Seek.
   Result<std::optional<uint64_t>> Seek(uint64_t offset, bool data) CAIRN_REQUIRES(FileRole::kLock);
-  // What one of the replicas says about the chunk from `offset` on, cut to what counts of it.
+  // Asks one replica for the chunk's extents from `offset` on, clipped to the valid length.
   Result<wire::ExtentsReply> Query(const ReadSource& source, uint64_t offset) CAIRN_REQUIRES(FileRole::kLock);
 
  private:

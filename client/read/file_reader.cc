@@ -20,7 +20,7 @@ constexpr size_t kMaxGaps = 4;
 // layout until then. So a reader that gets nowhere for this long lets a recall pass, and starts again.
 constexpr int64_t kYieldToRecallNanos = 500 * kNanosPerMilli;
 
-// What another look at the layout, or a little patience, may cure.
+// Errors that a fresh layout or a short wait may cure.
 bool MayRetry(StatusCode code) {
   switch (code) {
     case StatusCode::kStaleReplica:

@@ -15,7 +15,7 @@
 
 namespace cairn::client {
 
-// Asking a second carrier costs a whole transfer: only for answers far outside of what is usual.
+// A hedged read costs a second transfer, so it waits this many times the usual latency.
 inline constexpr int64_t kHedgeUsualTimes = 8;
 
 class ReplicaRanker {
@@ -27,9 +27,9 @@ class ReplicaRanker {
   std::vector<ServerId> Rank(const std::vector<ServerId>& servers, ChunkId chunk) const;
   // Others are asked first for a while.
   void Suspect(ServerId server);
-  // Of these servers, the shortest time of late in which one answers; 0: not known.
+  // The lowest recent latency among `servers` other than `without`; 0 if unknown.
   int64_t UsualNanos(const std::vector<ServerId>& servers, ServerId without) const;
-  // How a small read went. Large ones take as long as what else is on its way.
+  // Records the latency of a small read. That of a large one mostly measures other traffic.
   void NoteAnswer(ServerId server, const std::vector<ServerId>& servers, int64_t took_ns);
 
  private:

@@ -45,7 +45,7 @@ bool SmallReader::ReadFileAhead(uint64_t offset, std::span<std::byte> out) {
   if (file == nullptr) return false;
   const std::vector<ServerId> carriers = place->carriers;
   const FilesAhead::Outcome outcome = monitor_.Unlocked([&] { return ahead_->Await(file, offset, out); });
-  // The usual read reports only carriers that it asks: so this one comes first.
+  // The Fetcher reports only the replicas that it asks, so rank the bad one first.
   for (const ServerId other : carriers) {
     if (outcome == FilesAhead::Outcome::kBadAnswer && other != file->server) ranker_.Suspect(other);
   }

@@ -33,8 +33,7 @@ class SmallReader {
 
   // True if FilesAhead had the bytes. `ahead` may be null.
   bool ReadFileAhead(uint64_t offset, std::span<std::byte> out) CAIRN_REQUIRES(FileRole::kLock);
-  // Nothing: to be read the usual way, which asks every carrier and reports those that are not as they should
-  // be.
+  // Nullopt: use the Fetcher, which tries every up-to-date replica and reports bad ones.
   std::optional<Status> Read(uint64_t offset, std::span<std::byte> out) CAIRN_REQUIRES(FileRole::kLock);
 
  private:

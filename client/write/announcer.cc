@@ -140,7 +140,7 @@ void Announcer::OnAnnounced(uint64_t shrinks, ChunkRange range, Result<std::vect
     } else if (chunk.left_sealed) {
       if (chunk.log.not_submitted() != 0) Announce(index);
     } else {
-      // Soon, if only the news of a seal has not got there yet.
+      // Retry at once if the master has merely not received the seal yet.
       chunk.retry_at_ns =
           monitor_.Now() +
           (places.ok() && chunk.place.sealed.epoch ? 0 : MasterRetryNanos(chunks_.unconfirmed_chunks()));

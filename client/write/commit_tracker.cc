@@ -89,7 +89,7 @@ void CommitTracker::Restore(PendingCommit commit) {
   // The present size and time are at least as new as those that are put back.
   if (commit.size) reported_size_.reset();
   mtime_changed_ = mtime_changed_ || commit.mtime.has_value();
-  // Chunks that were cut off meanwhile are not spoken of any more.
+  // Leave out chunks that a truncation has removed meanwhile.
   const auto gone = [&](const auto& told)
                         CAIRN_REQUIRES(FileRole::kLock) { return !layout_.Contains(told.chunk); };
   std::erase_if(commit.seals, gone);

@@ -18,7 +18,7 @@ constexpr int64_t kFlushRetryNanos = 100 * kNanosPerMilli;
 
 bool IsBegun(const ChunkState& chunk) { return chunk.writer != nullptr && !chunk.writer->never_begun(); }
 
-// A later epoch may have begun on less.
+// A later epoch may have begun from fewer mutations, so compare seq too.
 bool Covers(Stamp durable, Stamp wanted) { return durable >= wanted && durable.seq >= wanted.seq; }
 
 }  // namespace
@@ -90,7 +90,7 @@ bool DiskSyncer::WaitForDisks(int64_t deadline_ns) {
   return monitor_.Wait(deadline_ns, FileMonitor::Interest::kDisksOnly);
 }
 
-// What is on the disks of a quorum has been applied by it: usually nothing is left to wait for behind this.
+// A quorum that has synced has also applied the writes, so usually this is the only wait.
 void DiskSyncer::WaitEarly(Sync& sync) {
   const int64_t until = monitor_.Now() + kFlushRetryNanos;
   while (CheckLease(sync).ok() && monitor_.Now() < std::min(until, sync.round->repeat_ns) &&
@@ -109,7 +109,7 @@ bool DiskSyncer::Durable(const ChunkState& chunk, const Sync& sync) const {
   if (IsBegun(chunk)) {
     if (auto target = sync.targets.find(chunk.place.chunk); target != sync.targets.end())
       return chunk.writer->durable_seq() >= target->second;
-    // Opened since: what is written now is not waited for, what it continues on is.
+    // The chunk was opened after the sync began, so only the version that it started from must be durable.
     if (chunk.sealed_durable || chunk.writer->durable_seq() >= chunk.writer->config().base.seq) return true;
   } else if (chunk.held_durably()) {
     return true;
@@ -252,7 +252,7 @@ bool DiskSyncer::OnOpenChunkFlushed(FlushRound& round, ServerId server, ChunkSta
   if (item.status.ok() || overtook) return overtook || writer.durable_seq() != before;
   round.failures[server] = item.status;
   if (!round.early && code != StatusCode::kUnavailable && code != StatusCode::kResourceExhausted) {
-    // It got there. A disk that fails to sync has forgotten what it confirmed: that member is out.
+    // The server answered. A disk that fails to sync may have lost confirmed writes, so drop the replica.
     writer.OnError(server, item.status);
     events_.Settle(chunk);
   }
@@ -343,7 +343,7 @@ Status DiskSyncer::PrepareRetry(Sync& sync, const FlushRound& ended) {
     if (AllFinished(sync)) return Status::Ok();
   }
   if (elsewhere.empty()) return Status::Ok();
-  // Of chunks that are not open here nobody tells when they move, nor when a further server has them.
+  // The master does not announce moves or new replicas of closed chunks, so look them up again.
   for (const uint64_t index : elsewhere) layout_.Forget(index, index);
   Status loaded = layout_.LoadAll();
   if (loaded.code() == StatusCode::kLeaseLost || loaded.code() == StatusCode::kInterrupted) return loaded;

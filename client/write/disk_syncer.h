@@ -85,7 +85,7 @@ class DiskSyncer {
   void OnFlushReply(const std::shared_ptr<FlushRound>& round, ServerId server,
                     const std::vector<ChunkId>& chunks, const Status& transport,
                     std::span<const std::byte> meta) CAIRN_EXCLUDES(FileRole::kLock);
-  // True: there is news for those who wait.
+  // Returns whether waiters must be woken.
   bool OnOpenChunkFlushed(FlushRound& round, ServerId server, ChunkState& chunk,
                           const wire::ReplicaItem& item) CAIRN_REQUIRES(FileRole::kLock);
   Status RunRounds(Sync& sync) CAIRN_REQUIRES(FileRole::kLock);

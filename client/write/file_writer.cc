@@ -204,8 +204,8 @@ Result<uint64_t> FileWriter::TruncationSeq(uint64_t size) {
   ChunkState& chunk = chunks_.Ensure(size / shape_.chunk_bytes());
   buffer_.LogDirty(chunk, true);
   window_.Pump(chunk);
-  // Also where there is nothing to cut, or no chunk yet (its announcement may be on the way): from the next
-  // mutation on the master may believe the length of the chunk again.
+  // Even with nothing to truncate, or no chunk yet (it may be being announced): the master may trust the
+  // chunk's length again from the next mutation on.
   const uint64_t last = chunk.writer != nullptr                ? chunk.writer->last_seq()
                         : chunk.writable_under(lease_.epoch()) ? chunk.place.config.base.seq
                                                                : chunk.place.sealed.seq;

@@ -101,7 +101,7 @@ Status Flusher::Finish(const FlushGoal& goal) {
   return done;
 }
 
-// Only answers to mutations and the tick look: whatever else happens to a flush is rare, and left to Flush.
+// Called only on mutation replies and ticks. Other outcomes are rare, and left to Flush.
 void Flusher::EndOpenFlushes(EndedFlushes* ended, bool tick) {
   std::erase_if(open_flushes_, [&](OpenFlush& flush) CAIRN_REQUIRES(FileRole::kLock) {
     const bool reached = Reached(flush.goal);

@@ -59,7 +59,7 @@ class Flusher {
   bool has_open_flushes() const CAIRN_REQUIRES(FileRole::kLock) { return !open_flushes_.empty(); }
 
  private:
-  // Of FlushThen.
+  // A pending call of FlushThen.
   struct OpenFlush {
     FlushGoal goal;
     std::function<void(bool)> done;

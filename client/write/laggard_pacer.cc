@@ -6,12 +6,12 @@
 namespace cairn::client {
 namespace {
 
-// Sending is held back for members that lag but go on: at first at most for this part of the write timeout (a
-// second of ten), then for a quarter of the time, saved up to twice that.
+// Sending pauses for replicas that lag but advance: at first for up to a tenth of the write timeout, then for
+// a quarter of the time. Unused time is saved, up to twice the first limit.
 constexpr int64_t kPaceFirstPart = 10;
 constexpr int64_t kPaceShare = 4;
-// A member that answered nothing for this part of the write timeout stands still (78 ms of ten seconds): a
-// writer that waited for it would notice.
+// A replica that is silent for this fraction of the write timeout (78 ms of 10 s) counts as stalled. A longer
+// wait would be noticeable.
 constexpr int64_t kStandstillPart = 128;
 // Chunks that one step looks at. A laggard is behind in most of them.
 constexpr size_t kLaggardSample = 16;

@@ -14,8 +14,7 @@
 
 namespace cairn::client {
 
-// Attributes that somebody set, and the holder of the write lease decided alone. What is not there stays as
-// it is.
+// Attributes that were set locally under the write lease. Absent fields stay unchanged.
 struct HeldAttributes {
   std::optional<TimeSpec> atime, mtime;
   TimeSpec ctime;
@@ -42,7 +41,7 @@ struct PendingCommit {
   std::optional<HeldAttributes> held;  // not of FileData
   std::vector<SealedChunk> seals;
   std::vector<DurableChunk> durable;
-  // Not of FileData: rights of `held` are on their way to the master while anybody has this.
+  // Not set by FileData. Alive while the mode in `held` is in flight to the master.
   std::shared_ptr<const void> rights_under_way;
   bool empty() const { return !size && !mtime && !held && seals.empty() && durable.empty(); }
   std::vector<uint32_t> writers = {};  // as in proto::InodeCommit

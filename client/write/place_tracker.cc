@@ -55,11 +55,10 @@ void PlaceTracker::OnHole(uint64_t index) {
   chunk.length = chunk.log.LengthAfter(0);
 }
 
-// A truncation that was not synced may have been lost with its replicas' power, while the master recorded the
-// smaller size: bytes behind it, which nobody could see since, must not come to light when the file grows,
-// nor give it a size when its writer vanishes. So the chunk is cut before anything is written to it. Likewise
-// one that this client had sealed under its lease, and that went back, and one of which the master says that
-// there is more than its length: a truncation went down with its writer.
+// A power cut may undo an unsynced truncation on the replicas while the master keeps the smaller size. The
+// stale bytes must not reappear when the file grows or is recovered, so truncate the chunk before writing.
+// The same applies to a chunk that this client sealed and that was rolled back, and to one whose replicas
+// exceed its recorded length because a writer died during a truncation.
 void PlaceTracker::Cut(ChunkState& chunk, const ChunkPlace& place) {
   if (!lease_.writing()) return;
   std::optional<uint64_t> length;

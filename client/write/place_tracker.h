@@ -30,7 +30,8 @@ class PlaceTracker final : public LayoutCache::Listener {
   void OnShrunk() CAIRN_REQUIRES(FileRole::kLock) { uncut_size_ = 0; }
   // Before a chunk is truncated or zeroed it has to be known whether there is anything in it.
   Status PlaceForChange(uint64_t index) CAIRN_REQUIRES(FileRole::kLock);
-  // Before the file grows: the chunk in which it ended when the lease came is cut when its place is known.
+  // Call before the file grows. Looks up the chunk in which the file ended when the lease was granted, so
+  // that stale bytes beyond that end are truncated.
   Status KnowTail() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
@@ -47,8 +48,7 @@ class PlaceTracker final : public LayoutCache::Listener {
   WriteTicker& ticker_;
   WriteBuffer& buffer_;
 
-  // The size with which the lease came, while it is not known whether the chunk in which it ends is longer;
-  // 0: known.
+  // The file size at the lease's grant, until it is known whether the last chunk is longer; then 0.
   uint64_t uncut_size_ CAIRN_GUARDED_BY(FileRole::kLock) = 0;
 };
 

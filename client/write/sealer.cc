@@ -63,8 +63,7 @@ IdleSeals Sealer::SealIdle(int64_t idle_ms) {
   return {.closed = !open, .to_tell = commits_.has_seals(), .failed = failed};
 }
 
-// An open chunk is read over the network, a closed one from the files of this machine. To open it again takes
-// as long as some ten reads are faster by.
+// Only sealed chunks can be read from local files. Reopening one costs what about ten local reads save.
 void Sealer::SealForReads(ChunkState& chunk) {
   if (++chunk.reads_since < kReadsBeforeSeal || !lease_.writing() || !lease_.lost().ok() ||
       lease_.closing() || monitor_.shut_down())
@@ -167,7 +166,7 @@ void Sealer::OnSealReply(ServerId server, const std::vector<wire::SealItem>& ite
                          std::span<const wire::ReplicaItem> replies) {
   const FileLock lock(monitor_);
   if (monitor_.shut_down()) return;
-  // Who gives the lease back waits for the last of them, and need not wake at each.
+  // A thread that returns the lease waits for the last seal, so do not wake it for each.
   bool news = !lease_.closing() || !status.ok();
   const int64_t now = monitor_.Now();
   for (size_t i = 0; i < items.size(); ++i) {
@@ -201,8 +200,8 @@ bool Sealer::SealChunk(ChunkState& chunk) {
   return true;
 }
 
-// Sealed, and whoever did not confirm it had time enough to. When the lease is given back this is left to
-// FlushAndSeal, unless there is something that has to be written first.
+// A quorum has sealed the chunk, and the other replicas have had their time. While the lease is being
+// returned, FlushAndSeal decides that, unless unsent writes wait for the chunk.
 bool Sealer::SealOverdue(const ChunkState& chunk) const {
   if (lease_.closing() && !chunk.has_unsent()) return false;
   if (chunk.sealing_since_ns == 0 || chunk.writer == nullptr || !chunk.writer->sealed()) return false;

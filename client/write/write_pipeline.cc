@@ -128,8 +128,8 @@ void WritePipeline::OnTick(EndedFlushes* ended) {
   ticker_.ArmIfActive();
 }
 
-// After anything that happened to a chunk's writer: counts what is done, frees what is not needed, asks for
-// help, goes on. True: there is news for those who wait.
+// After any event on a chunk's writer: counts confirmed mutations, frees their buffers, asks for replacements
+// and sends more. Returns whether waiters must be woken.
 bool WritePipeline::Advance(ChunkState& chunk) {
   ChunkWriter& writer = *chunk.writer;
   const bool progress = writer.done_seq() != chunk.last_done_seq;
@@ -153,9 +153,8 @@ bool WritePipeline::Advance(ChunkState& chunk) {
   pacer_.DropLaggards();
   pacer_.LeaveOutSlow(chunk);
   if (writer.sealing()) sealer_.SendSeals(chunk);
-  // Those who wait want a quorum, room, or to hear that there is none: an answer that changes nothing of that
-  // wakes nobody.
-  // Whoever gives the lease back waits for the seal behind it, and whoever syncs for the disks.
+  // Wake waiters only for progress or a lost quorum. Threads that return the lease or sync wait for the seal
+  // or the disks instead.
   const bool wanted = progress && monitor_.waiters() != 0 && !(lease_.closing() && writer.sealing());
   return wanted || writer.below_quorum() || writer.fenced_by_quorum();
 }

@@ -73,8 +73,7 @@ std::optional<ReadSource> WriteView::CopySourceAt(uint64_t index) const {
   Result<ReadSource> source = SourceOf(chunk);
   if (!source.ok() || source->kind == ReadSource::kWait || !chunk.clean()) return std::nullopt;
   if (source->kind == ReadSource::kReplicas && !source->exact) {
-    // Being written under this lease: everything is done, and whoever has confirmed it is at exactly this
-    // stamp.
+    // The chunk is open. If its writer is idle, replicas that confirmed the last mutation have that version.
     if (!chunk.writer->idle()) return std::nullopt;
     std::erase_if(source->servers,
                   [&](ServerId server) { return !chunk.writer->Carries(server, chunk.writer->done_seq()); });
@@ -97,7 +96,7 @@ Result<ReadSource> WriteView::SourceOf(const ChunkState& chunk) const {
   if (!written) {
     if (!place.sealed.epoch && chunk.writable_under(lease_.epoch())) {
       if (place.config.base == Stamp{}) return source;  // new: nothing there yet
-      // An old chunk, announced and not begun: members hold what it continues on, which is asked for exactly.
+      // An existing chunk, announced but not written yet: read exactly the epoch's first version.
       source.kind = ReadSource::kReplicas;
       source.want = place.config.base;
       source.servers = place.config.members;
@@ -122,8 +121,7 @@ Result<ReadSource> WriteView::SourceOf(const ChunkState& chunk) const {
   }
   const replication::Configuration& config = chunk.writer->config();
   const uint64_t done = chunk.writer->done_seq();
-  // Fenced: in a moment they are asked in the next epoch. If that takes longer than the master tries, they
-  // are asked as they are.
+  // The replicas are fenced for a rejoin. Wait for the new epoch, but no longer than the master tries.
   if (chunk.taking_back && chunk.writer->below_quorum() &&
       monitor_.Now() - chunk.taking_back_since_ns < kTakeBackNanos) {
     source.kind = ReadSource::kWait;

@@ -35,7 +35,7 @@ constexpr int64_t kAvoidLanesNanos = 15 * kNanosPerSecond;
 // the ordered connection is dead too.
 constexpr int64_t kLanePatienceNanos = kNanosPerSecond;
 
-// An event loop that gets none ends the process.
+// An event loop that cannot get its descriptors aborts the process.
 bool HasSpareDescriptors() {
   std::array<int, 8> probes{};
   for (int& probe : probes) probe = eventfd(0, EFD_CLOEXEC);

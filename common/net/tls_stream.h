@@ -68,7 +68,7 @@ class TlsStream final : public Stream {
   std::vector<std::byte> output_;
   bool reading_ = false;  // the reader is the thread inside OpenSSL
 
-  // Of the reader.
+  // Used only by the reading thread.
   std::unique_ptr<std::byte[]> receive_buffer_;  // may be null while received_ is empty
   size_t receive_buffer_bytes_;
   std::span<const std::byte> received_;  // not given to OpenSSL yet
@@ -77,7 +77,7 @@ class TlsStream final : public Stream {
   bool decrypted_left_ = false;
   ReadEnd read_end_ = ReadEnd::kNo;
 
-  // Of the writer.
+  // Used only by the writing thread.
   std::vector<std::byte> send_buffer_;
   std::span<const std::byte> unsent_;
   size_t unreported_bytes_ = 0;  // encrypted, but not reported as taken

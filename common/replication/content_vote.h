@@ -20,8 +20,8 @@ struct ContentBallot {
 };
 
 struct ContentVote {
-  // What all ballots say, or else more than half of the members. Absent members count against it, so that two
-  // votes with dissent can never have different winners.
+  // The content of all ballots, or else of more than half of the replicas. Absent replicas count against it,
+  // so that two votes with dissent can never have different winners.
   std::optional<std::string_view> winner;
   std::vector<ServerId> outvoted;  // empty without a winner
 };

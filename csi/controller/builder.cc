@@ -100,7 +100,7 @@ Status Builder::Clone(const StoredItem& stored) {
     made = catalog_.Limit(stored);  // last: the source may exceed its own
   if (made.ok()) made = client.Rename({}, item.inode, attempt, item.inode, kData, RENAME_NOREPLACE);
   if (made.ok()) made = client.FsyncInode(item.inode);
-  // Or the janitor and the next attempt do.
+  // If this fails, the janitor or the next attempt cleans up.
   (void)(made.ok() ? RemoveSpentCuts(catalog_, source.volume) : catalog_.Discard(item, attempt));
   return made;
 }

@@ -98,7 +98,7 @@ Status FillLosses(const LossAdmin::Deps& deps, const proto::LossesRequest& reque
     if (!loss) continue;
     const auto in_scope = [&](InodeId file) { return IsBelow(shown, file, top); };
     if (top != kRootInode && !AnyFileOfChunk(deps.meta, chunk, *record, in_scope)) continue;
-    // Also those outside the scope: accepting the loss changes them too.
+    // List files outside the scope too, since accepting the loss changes them as well.
     for (const InodeId inode : FilesOfChunk(deps.meta, *record)) {
       const auto file = InodeRecordOf(shown, inode);
       if (!file) continue;

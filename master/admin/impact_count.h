@@ -26,10 +26,11 @@ class ImpactCount {
   ImpactCount(const MetaReader& reader, const ServerRegistry& servers, const std::set<ServerId>& gone,
               const KnownDamage& damage);
 
-  // Those that go, and those that are being drained and need room too.
+  // The servers being removed, plus draining ones, whose chunks need room too.
   const std::set<ServerId>& leaving() const { return leaving_; }
   Harm AddChunk(ChunkId chunk, const proto::ChunkRecord& record, const proto::Policy& policy, uint64_t bytes);
-  // Instead: all chunks, from the counters and the damaged ones. Precondition: AllChunksCounted.
+  // Replaces AddChunk: adds all chunks from the counters and the known damage. Precondition:
+  // AllChunksCounted.
   void AddReplicaSets();
   // Without the files. Call once.
   proto::Impact Finish();

@@ -24,7 +24,7 @@ bool WouldOverwriteFrozen(const MetaReader& meta, const proto::ChunkRecord& reco
 
 void LogChunkDamaged(CommitPipeline& pipeline, ChunkId chunk, std::string_view detail);
 
-// Without carriers, readers are told the reason instead of trying replicas that refuse them.
+// Marks no replica as up to date, so readers get the reason instead of trying replicas that refuse them.
 void HoldOverwrittenChunk(CommitPipeline& pipeline, ChunkId chunk, const proto::ChunkRecord& record);
 
 // A snapshot with other bytes is no longer the one that was sent, so streams that build on it carry the

@@ -64,7 +64,7 @@ class FormAdoption {
   void OnErasing(ServerId server, ChunkId stored);
   void Tick();
 
-  // Since when its record may be about to change. Meanwhile nothing of the chunk is read, recovered or
+  // When a conversion of the chunk became pending. Until it is decided, the chunk is not read, recovered or
   // erased.
   std::optional<int64_t> PendingSince(ChunkId chunk) const;
   // Something is pending that needs no operator.

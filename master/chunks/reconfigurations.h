@@ -41,7 +41,8 @@ struct ReconfigureRequest {
   std::vector<ServerId> outside;  // no members, but they have newer copies (replication::ReconfigureInput)
   uint32_t write_quorum = 0;      // 0: as now
   uint32_t min_carriers = 0;
-  // With min_carriers under a live writer: from then on, or when nothing more can come, W members are enough.
+  // For a live writer: after this time, or once no more replicas can answer, W replicas suffice instead of
+  // min_carriers.
   int64_t wait_for_all_until_ns = 0;
   bool accept_loss = false;
   bool disks_full =
@@ -101,8 +102,8 @@ class Reconfigurations {
   // The procedure that decides about the chunk, nullptr when there is none: nothing else may be done with it
   // meanwhile.
   ReconfigureOp* Running(ChunkId chunk);
-  // Also while the last one, decided, still has copies made. Whatever begins now overtakes these, so only
-  // repairs and the like stay away.
+  // Also true while a procedure that has decided is still copying. New work may overtake those copies, so
+  // only background work such as repair waits.
   bool AtWork(ChunkId chunk) const { return running_.contains(chunk); }
   // A server is up again (all of its commands had failed).
   void OnServerUp(ServerId server);

@@ -171,7 +171,7 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   reply->set_feature_level(level);
   if (abilities.features.Has(Feature::kMasterDirectory) && deps_.identity.directory.log_id() != 0)
     *reply->mutable_directory() = deps_.identity.directory;
-  // Above everything handed out so far: what a forgetful disk once promised can be no higher.
+  // The floor exceeds every epoch granted so far, and thus any promise that a disk may have lost.
   for (const proto::DiskInfo& disk : request.disks()) {
     if (!disk.amnesic() || reply->epoch_floor() != 0) continue;
     const uint64_t above_all = deps_.ids.NextEpoch().value();

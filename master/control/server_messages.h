@@ -49,14 +49,13 @@ class ServerMessages {
   void ExpireSilent(int64_t heard_ns);
 
  private:
-  // Heartbeats, results of commands, and what does not come behind a report are handled at once; the rest
-  // waits for RunReports.
+  // False for heartbeats, command results, and messages with no report queued before them. The others wait
+  // for RunReports.
   bool WaitsWithReports(const ServerMessageEvent& event) const;
   void Handle(const std::shared_ptr<ServerChannel>& channel, proto::ChunkserverMessage& message);
 
   const Deps deps_;
-  // What chunkservers say of their replicas, and everything that they said behind it; and of whom how much
-  // there is.
+  // Replica reports and the messages queued behind them, and their count per server.
   std::deque<ServerMessageEvent> reports_;
   std::map<const ServerChannel*, size_t> reports_of_;
 };

@@ -17,7 +17,7 @@ namespace cairn::master {
 struct FeedCursor {
   uint64_t history = 0;
   uint64_t number = 0;  // of the entry before it
-  // Of that entry. A store that went back gives its numbers to other entries.
+  // The entry's checksum. It detects a rolled-back store, which reuses entry numbers.
   uint32_t checksum = 0;
 
   // kInvalidArgument unless Text could have made it.

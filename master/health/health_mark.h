@@ -33,7 +33,7 @@ class HealthMark {
 
   explicit HealthMark(const Deps& deps) : deps_(deps) {}
 
-  // The mark of a log that may have lost its end may have been removed there.
+  // The mark is trusted only if `log_is_whole`: lost changes may have removed it.
   void Start(bool log_is_whole);
   // `checked`: this leader has itself checked every chunk.
   void Tick(bool checked);

@@ -54,8 +54,8 @@ Status Leader::Start() {
                      parts_->log.replicated() ? HistoryGate::Log::kReplicated : HistoryGate::Log::kLocal);
 
   proto::IdLimits used = ReservedIds(parts_->meta);
-  // This may be a copy whose witnesses are all away. Chunk ids by the clock are none that the original gave
-  // out.
+  // This store may be an old copy, with all chunkservers that could tell down. Chunk ids taken from the clock
+  // cannot collide with the original's.
   if (!parts_->gate.open()) used.set_chunks_below(std::max(used.chunks_below(), wall_ns >> kObjectShift));
   parts_->ids = IdAllocator(used, {});
   parts_->forgotten.Start(parts_->tail.MayHaveBeenLost());

@@ -9,8 +9,7 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kFullDiskRetryNanos = 200 * kNanosPerMilli;
-// What a command reads it reads again when it is applied, and much of it (the directory, the session) the
-// next command too.
+// A command's keys are read again when it is applied, and many (directory, session) by the next command.
 constexpr size_t kReadCacheBytes = 8u << 20;
 // Then rounds wait for the disk. Otherwise they would time out recalls and commands that were never sent.
 constexpr int64_t kLongestLocalFlightNanos = 20 * kNanosPerMilli;

@@ -66,7 +66,7 @@ class CommitPipeline final : public BatchWriter {
 
   const MetaReader& reader() const override { return txn_; }
   void Write(const std::function<void(MetaTxn*)>& write) override { write(&txn_); }
-  // Gives this round's plain writes a log index, for those who must know when they are durable.
+  // Gives this round's plain writes a log index, so that the caller can wait until they are durable.
   uint64_t NextIndex() { return ++log_index_; }
   // Saves the lookup of a key that the caller knows to be absent.
   void NoteAbsent(Family family, std::string_view key) { txn_.NoteAbsent(family, key); }
@@ -79,11 +79,11 @@ class CommitPipeline final : public BatchWriter {
   // preview needs two.
   std::optional<ApplyResult> ApplyIf(proto::LogCommand& command,
                                      const std::function<bool(const ApplyResult&)>& accept);
-  // A command that was applied before and lost with the end of the log: as it was, with its time and ids. It
-  // is refused if its outcome is another one, as `as_before` finds.
+  // Replays a command that a power cut lost, with its original time and ids. It is refused unless `as_before`
+  // finds the same outcome.
   ApplyResult ApplyAgain(const proto::LogCommand& command,
                          const std::function<bool(const proto::Reply&)>& as_before);
-  // One that was refused then: only the refusal is remembered.
+  // Replays a command that was refused: only the refusal is recorded.
   void RefuseAgain(const proto::LogCommand& command, proto::Reply refusal);
   // As Apply, but no hook runs: the caller dispatches the effects when it is safe to act on them.
   ApplyResult ApplyDeferred(proto::LogCommand& command);

@@ -20,9 +20,9 @@
 
 namespace cairn::master {
 
-// Under it lies in which boot of the machine the log was last known to be whole.
+// The key of the boot id under which the log was last known to be complete.
 inline constexpr std::string_view kTailBootKey = "master/tail_boot";
-// What stands there after a clean stop, which synced everything: another boot has lost nothing then.
+// Its value after a clean stop. Everything was synced, so a reboot loses nothing.
 inline constexpr std::string_view kStoppedWhole = "stopped whole";
 // In a restored backup: what came after it is missing, however the log is synced.
 inline constexpr std::string_view kRestored = "restored";

@@ -55,7 +55,7 @@ class MetadataLog {
   virtual void BeginTerm(MetaTxn* batch) = 0;
   // True from a BeginTerm that suspects such a loss until TailRecovered.
   virtual bool tail_may_be_missing() const = 0;
-  // With `batch`, everything that can come back of a lost tail is in the log.
+  // Records in `batch` that the replay of lost unsynced changes is complete.
   virtual void TailRecovered(MetaTxn* batch) = 0;
 };
 

@@ -15,7 +15,7 @@ namespace {
 constexpr char kMachineFindingPrefix[] = "machine ";
 constexpr size_t kMaxMachineFindings = 10;  // of servers, and of clients
 
-// Its daemons tell sooner than its silence does, and one that runs shows that the machine does.
+// The daemons' state shows an outage sooner than missing reports do. One running daemon proves it is up.
 bool IsMachineDown(const MachineRegistry& machines, const ServerRegistry& servers,
                    const proto::MachineRecord& machine, const proto::MasterGroupStatus& group) {
   bool has_daemon = false;

@@ -29,7 +29,8 @@ bool IsMasterOn(const proto::MachineRecord& machine, const proto::MasterStatus& 
 bool RunsLeader(const proto::MachineRecord& machine, const proto::MasterGroupStatus& group);
 bool AnyRunsLeader(const MachineRecords& masters, const proto::MasterGroupStatus& group);
 
-// Those of the members, then those that masters made by hand advertise. Who leads or is down does not matter.
+// The addresses of the masters' machines, then those of masters that were set up by hand, whatever their
+// state.
 Result<std::vector<std::string>> MasterAddressesFor(const MachineRecords& masters,
                                                     const proto::MasterGroupStatus& group);
 // Refuses to lose etcd's quorum or the last master that can lead.

@@ -28,7 +28,7 @@ class GoalSurvey {
     double bytes = 0;
     double capacity = 0;
   };
-  // Bytes of one server that may lie on any of the same servers: how many lie on each.
+  // One server's bytes that have the same candidate servers, and how many are assigned to each.
   using Group = std::vector<std::pair<Level*, double>>;
 
   // Sets the stride for the ids from `first` on that are of its kind: replicas, or fragments at one position.

@@ -51,7 +51,7 @@ class ChunkAssessor {
 
   // For every copy that does not replace a lost one.
   bool HasRoomForMove(ServerId target, const ChunkFacts& facts) const;
-  // How long a chunk waits for something that nobody will tell of: longer when many do.
+  // The polling interval for a chunk that no event will wake. It grows with the number of such chunks.
   int64_t WaitNanos(int64_t least_ns) const;
   // The chunk's relatives should follow this copy, although it is not on record yet.
   void OnCopyStarted(const proto::ChunkRecord& record, ServerId target);

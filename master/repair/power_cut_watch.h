@@ -44,15 +44,15 @@ class PowerCutWatch {
 
   // Takes up the checks of the previous term.
   void Start();
-  // `floor`: none, unless it may have forgotten writes.
+  // `floor` is the server's minimum epoch, or zero unless it may have lost unsynced writes.
   void OnRegistered(ServerId server, Epoch floor);
   void Tick();
 
   // No server has lost power lately, as is nearly always so.
   bool idle() const { return suspects_.empty(); }
-  // More files may be rolled back without anybody's doing.
+  // The search for rolled-back files is still running.
   bool Searching() const;
-  // More may be once a server that is down returns.
+  // More files may be rolled back once a server that is down returns.
   bool AwaitsServer() const;
   // Whether the chunk in which the file ends, or one of [first, first + count), may be about to be rolled
   // back. Starts what decides that.

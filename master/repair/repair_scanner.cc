@@ -23,7 +23,7 @@ void RepairScanner::Look(ChunkId chunk) {
   looks_.push_back(chunk);
 }
 
-// One that is under way is never begun anew: with enough chunks it would not come to its end.
+// A running scan is never restarted, or a large one might never finish.
 void RepairScanner::Scan(ServerId server) {
   const bool down = server && !servers_.IsUp(server);
   std::deque<Scanning>& scans = !server ? whole_scan_ : down ? down_scans_ : server_scans_;

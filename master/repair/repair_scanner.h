@@ -35,7 +35,7 @@ class RepairScanner {
     return !down_scans_.empty() || !server_scans_.empty() || scanning_all() || scanning_below() || looking();
   }
   bool looking() const { return !looks_.empty(); }
-  // What is queued is likely to lack a copy.
+  // Whether the queued chunks are likely to lack a replica.
   bool urgent() const { return looking() || !down_scans_.empty(); }
   // About how many chunks the scans have still to evaluate.
   uint64_t ChunksLeft() const;
@@ -62,7 +62,8 @@ class RepairScanner {
   std::deque<ChunkId> looks_;
   ChunkSet overflow_;  // empty unless looks_ is full
   ChunkSet unseen_;    // in either
-  // The chunks of these servers, in turns. What one that is down had lacks a copy, so they come first.
+  // Scans of single servers, run in turns. Servers that are down come first, since their chunks lack a
+  // replica.
   std::deque<Scanning> down_scans_;
   std::deque<Scanning> server_scans_;
   std::deque<Scanning> whole_scan_;  // all chunks; at most one

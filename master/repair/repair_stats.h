@@ -73,7 +73,7 @@ class RepairStats {
  private:
   std::map<Health, ChunkSet> unhealthy_;  // no set is empty
   RepairCounters counters_;
-  // Speed of copying: bytes and the time in which something ran, halved now and then so that it follows.
+  // Bytes copied and time spent copying. Both are halved now and then, so the speed follows recent work.
   int64_t measured_ns_ = 0;
   uint64_t measured_bytes_ = 0;
   double busy_seconds_ = 0;

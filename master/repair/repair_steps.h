@@ -68,7 +68,7 @@ class RepairSteps {
     std::function<void()> pump_soon;
   };
   struct MovePace {
-    // Of a large chunk, unless it would take minutes then; 0: its chunkservers pace it.
+    // The rate for copying a large chunk, unless that would take minutes; 0: its chunkservers pace it.
     uint64_t bytes_per_second = 0;
     double small_share = 1;  // of the target's slots, which small chunks may fill
   };

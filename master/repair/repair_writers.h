@@ -54,7 +54,7 @@ class RepairWriters {
   const ChunkAssessor& assessor_;
   const CopyPeers& peers_;
   RepairSteps& steps_;
-  // Of TakeBack alone: a writer with a copy less does not queue behind a thousand sealed chunks.
+  // TakeBack has its own slots, so a writer that lacks a replica does not queue behind sealed chunks.
   RepairLimits writers_limits_{1, 1};
   std::unordered_map<ChunkId, int64_t> lower_since_;
 };

@@ -55,7 +55,7 @@ class LogClient {
   Result<KvReply> Txn(const KvTxn& txn);
   // Whether etcd has reported that it is out of space since the last call.
   bool TakeOutOfSpace() { return out_of_space_.exchange(false); }
-  // Of a recent reply; 0 before the first.
+  // etcd's revision in a recent reply; 0 before the first.
   int64_t revision() const { return revision_; }
 
   KvService& kv() { return kv_; }

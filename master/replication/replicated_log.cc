@@ -34,7 +34,7 @@ Status ReplicatedLog::Resign(const std::string& successor, const std::string& re
   proto::LogHead next = HeadWithWantedWitnesses();
   next.set_resigned(true);
   next.set_successor(successor);
-  // Trying for as long as the window lasts would save the others no time.
+  // Retrying for the whole leader lease would save the other masters no time.
   CAIRN_RETURN_IF_ERROR(WriteHead(PrepareHeartbeat(std::move(next)), client_.options().window_ns / 2));
   (void)EndTerm(reason);
   return Status::Ok();

@@ -20,7 +20,7 @@ class Witness {
  public:
   static constexpr size_t kBlocks = 1024;
 
-  // What follows a place in the log.
+  // The tail's content after a log position.
   struct Pieces {
     uint64_t epoch = 0;
     std::string data;         // without a gap
@@ -38,7 +38,7 @@ class Witness {
   void Lead(const proto::LogHead& head);
   // Confirms nothing until the head differs from the one observed last.
   void Seal();
-  // With the epoch 0, of the latest epoch that has a piece there.
+  // If `epoch` is 0, uses the latest epoch that has a piece at `position`.
   Pieces After(const proto::LogPosition& position, uint64_t epoch) const;
   // Makes a missing or faulty tail anew, or one of another layout, once `head` lists no witness.
   void Renew(const proto::LogHead& head, TailLayout layout);

@@ -25,14 +25,14 @@ class WitnessList {
  public:
   WitnessList(const ReplicationOptions* options, const Clock* clock) : options_(*options), clock_(*clock) {}
 
-  // Wants none until the masters have been healthy for a while.
+  // Stops using the tails until the masters have been healthy for a while.
   void Suspend(std::string reason);
   void Review(const std::vector<MemberView>& members, const MetaReader& store);
   void NoteEtcdWrite(int64_t took_ns);
   void NotePiece(int64_t took_ns, const Status& outcome);
 
   const Witnesses& wanted() const { return wanted_; }
-  // Why none is wanted.
+  // Why the tails are not used.
   const std::string& reason() const { return reason_; }
   int64_t timeout_ns() const {
     return std::clamp(2 * etcd_ns_, options_.witness_ns, 10 * options_.witness_ns);

@@ -52,11 +52,11 @@ class ChunkOpener {
   // Asks the chunk's members whether they are there; their answers wake the request. True while answers that
   // would let it be opened are missing.
   bool CallRoll(ChunkId chunk);
-  // No place for a chunk because too few servers are up: true while it is worth waiting for them (they may
-  // just restart).
+  // After placement failed because too few servers are up: whether to keep waiting, as they may be
+  // restarting.
   bool WaitsForServers(const Status& placement);
-  // A chunk's configuration is just being changed (kBusy): true while it is worth waiting for the end of
-  // that. Afterwards *failure is set if the client has its own limit, which tells it to ask again.
+  // After kBusy because a replica set is changing: whether to keep waiting. At the limit, sets *failure if
+  // the client has its own timeout, so that it retries.
   bool WaitsForProcedure(const proto::Reply& reply, Status* failure);
   // Has a frozen chunk forked. Ok: the request waits, and is woken.
   Status AwaitFork(const InodeChunk& slot);

@@ -129,7 +129,7 @@ bool InodeWaits::Decided(InodeId inode, const std::optional<ForgottenWrites::Dou
   }
   if (undecided_since_ns_ == 0 || deps_.sessions.InGrace(deps_.time.now()))
     undecided_since_ns_ = deps_.time.now();
-  // Not longer than the write timeout in any case; and at once when that is over for others.
+  // The write timeout counts from when the doubt arose, so later requests fail at once.
   const int64_t waited_ns = deps_.time.now() - std::min(doubt->since_ns, undecided_since_ns_);
   const int64_t timeout_ns = deps_.options.write_timeout_ms * kNanosPerMilli;
   if (deps_.time.now() - doubt->since_ns < timeout_ns &&

@@ -48,18 +48,16 @@ class InodeWaits {
   // False while another operation has the inode to itself, or its last writer is being recovered: the request
   // waits for it. When that takes longer than the limit, *failure says what it waited for.
   bool Available(InodeId inode, Status* failure);
-  // The same for those who only look at it: what a writer that vanished had acknowledged is known after its
-  // recovery.
+  // The same for readers: a vanished writer's acknowledged data is known only after its recovery.
   bool Recovered(InodeId inode, Status* failure);
   // True while chunks that were cut off the file are dropped; the request is woken after that. It has no
   // limit, because it needs no chunkserver. Available, Recovered and RecordSettled include it.
   bool AwaitsCut(InodeId inode);
-  // Whoever is given chunks [first, first + count) of the file to write to has to wait: what a configuration
-  // says of one is not on disk yet, so that nobody may be told; or a loss of power may have hidden what its
-  // members have. True: it need not.
+  // Whether chunks [first, first + count) may be opened for writing. False while a new replica set is not
+  // durable yet, or a power cut may have left a record out of date.
   bool RecordSettled(InodeId inode, uint64_t first, uint32_t count, Status* failure);
-  // False while there is a doubt whether what the record says is the last that was written: the request is
-  // woken. When that takes longer than the limit, *failure says why.
+  // False while replicas may have newer writes than the record; the request is woken later. After the time
+  // limit, *failure says why.
   bool Decided(InodeId inode, const std::optional<ForgottenWrites::Doubt>& doubt, Status* failure);
   // True while a power cut may have taken the file's end, or a chunk in [first, first + count). The request
   // is woken, and goes on without an error if that takes long. Decided and RecordSettled include it.

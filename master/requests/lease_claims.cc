@@ -47,17 +47,16 @@ void HoldOpenFiles(const LeaseClaims::Deps& deps, const Session& session, const 
   if (command.hold_open().inodes_size() > 0) deps.pipeline.Apply(command);
 }
 
-// A client that gave a write lease back (or lowered it) to the master before, and whose answer was lost,
-// holds it on record still. It must not be granted the same lease again: its epoch has mutations of the
-// client's that the record knows nothing of, and new ones under the same numbers would be taken for repeats.
-// The client repeats its answer when it is asked.
+// A write lease stays on record if its return to the previous master was lost. It must not be granted again:
+// its epoch has unrecorded mutations, and new ones with the same numbers would pass for duplicates. A recall
+// makes the client repeat its answer.
 void RecallUnclaimed(const LeaseClaims::Deps& deps, const Session& session, const proto::Hello& hello) {
   std::map<InodeId, LeaseMode> claimed;
   for (const proto::LeaseClaim& claim : hello.claims()) claimed[InodeId(claim.inode())] = ClaimedMode(claim);
   for (InodeId inode : deps.leases.WriteLeases(session.id)) {
     const auto found = claimed.find(inode);
     const LeaseMode leave = found == claimed.end() ? LeaseMode::kNone : found->second;
-    // Told with everything that is still to be given back, after the answer to the Hello.
+    // The recall is sent with the other pending ones, after the reply to the Hello.
     if (leave != LeaseMode::kWrite)
       (void)deps.leases.RecallOne(inode, session.id, leave, false, deps.time.now());
   }
@@ -140,16 +139,16 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, Occasi
       const auto recorded = WriteLeaseOf(deps_.meta, inode);
       const bool free = !recorded && deps_.leases.Compatible(inode, session.id, mode);
       if (!free && mode == LeaseMode::kRead) {
-        // The write lease on record came back before this one was given out, and the log lost that. A refusal
-        // would not be waited for.
+        // The log has lost the return of the recorded write lease, which preceded this grant. Recall the
+        // claim, because nobody would wait for the client to hear of a refusal.
         (void)deps_.leases.HoldForRecall(inode, session.id, number,
                                          deps_.time.now());  // sent with all that is to be given back
         accepted = true;
       } else if (free && mode == LeaseMode::kRead) {
         GrantClaimedRead(deps_, session, claim);
         accepted = true;
-        // What was read may be forgotten with the end of the log. Recalled and not refused: its holder goes
-        // on until it hears.
+        // The client may have cached changes that the log lost. It uses them until it hears, so recall the
+        // lease rather than refuse it.
         if (reply->forgot())
           deps_.leases.RecallOne(inode, session.id, LeaseMode::kNone, false,
                                  deps_.time.now());  // sent by Answer

@@ -30,18 +30,17 @@ void LeaseReturns::OnRecallReply(Session& session, const proto::RecallReply& rep
     deps_.leases.Progress(inode, session.id, number, reply.dirty_bytes(), deps_.time.now());
     return;
   }
-  // What the client says, whatever it was asked for: it may have answered an earlier recall, or one of the
-  // master before.
+  // Go by what the client says it keeps: it may be answering an earlier recall, or the previous master's.
   LeaseMode keep = reply.keep() == proto::LEASE_READ ? LeaseMode::kRead : LeaseMode::kNone;
   if (!reply.has_keep() || !deps_.options.rules.Hold(ServiceRule::kKeptIsHeld)) {
-    // A client of before this was said.
+    // Older clients do not send `keep`.
     const bool reads = !reply.has_commit() || reply.commit().keep() == proto::LEASE_READ;
     keep = held->recalled && reads ? held->recall_to : LeaseMode::kNone;
   }
   if (keep >= held->mode) return;  // lowered before: an answer that was sent twice
   if (held->mode == LeaseMode::kWrite && deps_.size_changes.Pending(session.id, inode)) {
-    // As for a write-back: the file was cut before what this tells of. The truncation is on its way, and
-    // nobody waits for its answer.
+    // As with a write-back, this commit must not overtake a pending truncation, which the client does not
+    // wait for.
     deps_.timers.At(deps_.time.now() + kBusyNanos, [this, id = session.id, reply] {
       if (Session* sender = deps_.sessions.Find(id); sender != nullptr && !sender->courtesy)
         OnRecallReply(*sender, reply);

@@ -35,9 +35,8 @@ class LeaseReturns {
   explicit LeaseReturns(const Deps& deps) : deps_(deps) {}
 
   void OnRecallReply(Session& session, const proto::RecallReply& reply);
-  // A holder gave its write lease back (recall answered, released) with or without a last commit: applies
-  // what it says, lets the lease end, and starts the recovery of chunks that it left unresolved. `keep` is
-  // what the holder goes on with.
+  // Ends a write lease that its holder has returned: applies `commit`, if any, and starts recovering the
+  // chunks that it leaves unresolved. The holder keeps a lease of mode `keep`.
   void TakeBackWriteLease(InodeId inode, SessionId session, Epoch number, LeaseMode keep,
                           const proto::InodeCommit* commit);
   // A client that missed the answer to its write-back claims the leases from a restarted master, and holds

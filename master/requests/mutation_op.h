@@ -79,19 +79,19 @@ class MutationOp final : public RequestOp {
   InodeId ParentForPlacement() const;
   bool Unimpeded(const Effects& effects, Status* failure);
   bool StillImpeded();
-  // Answers why it cannot begin now; empty: it has.
+  // Returns why the delete cannot start now, or "" if it has started.
   std::string StartDelete(const Effects& effects);
   void TakePrepared(const Effects& effects);
   void UnlockVictims();
-  // What makes a new inode rarely has to wait for anybody: nullopt if it has to, and everything is as before.
+  // Fast path for creates. Returns nullopt, changing nothing, if the request must wait.
   std::optional<Progress> CreateAtOnce(const proto::LogCommand& command);
   // The same for the unlink of a file whose tombstones are there already.
   std::optional<Progress> UnlinkAtOnce(proto::LogCommand& command);
-  // And for what removes no file.
+  // The same for changes that remove no file.
   std::optional<Progress> ChangeAtOnce(proto::LogCommand& command);
   Progress ApplyNow(const Effects& preview, proto::LogCommand command);
   Progress ReplyAfterCut();
-  // `touched`: whose waiters may go on. Takes the reply out of `result`.
+  // Wakes the waiters on the inodes in `touched`, and sends the reply in `result`.
   Progress Applied(const Effects& touched, ApplyResult& result);
 
   const Deps& deps_;
@@ -99,7 +99,7 @@ class MutationOp final : public RequestOp {
   ChunkOpener opener_;
   QuotaCheck quota_{deps_.quota, *this, request_};
   std::shared_ptr<DeleteProcedure> procedure_;
-  // Where others held what was in the way, and whether that file is being deleted.
+  // The inodes on which others held conflicting leases, and whether each is being deleted.
   std::map<InodeId, bool> impeded_;
   std::vector<InodeId> victims_;           // locked during the quorum delete
   std::vector<InodeId> directories_;       // that the change concerns, for as long as the delete is prepared

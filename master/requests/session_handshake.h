@@ -65,7 +65,7 @@ class SessionHandshake {
   void OnHello(const std::shared_ptr<SessionChannel>& channel, const proto::Hello& hello);
   // The stream has ended; its session lives on until it expires.
   void OnClosed(const SessionChannel* channel);
-  // Once nobody is missing any more: what clients brought back is applied, then their Hellos are answered.
+  // Once no session is missing, replays the clients' unsynced commands and then answers their Hellos.
   void RunTail();
 
  private:

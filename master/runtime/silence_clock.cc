@@ -25,7 +25,7 @@ void SilenceClock::OnServed(int64_t now_ns, size_t events, uint64_t arrived) {
     backlog_ = {.events = arrived, .since_ns = now_ns};
   }
   const int64_t heard_ns = CatchingUp(now_ns) ? heard_ns_ : std::max(heard_ns_, taken_ns_);
-  // A master that never gets to the end of its work notices all the same who is gone.
+  // Bound the lag, so that an overloaded master still detects dead peers.
   heard_ns_ = std::max(heard_ns, now_ns - kMaxLeasesBehind * lease_ns_);
 }
 

@@ -9,7 +9,7 @@ namespace cairn::master {
 
 namespace {
 
-// Whether moves have taken all that they may of it.
+// Whether the server has no room left for moves.
 bool IsFilled(const PlacementServer& server, const ServerRegistry& servers, const MetaReader& meta) {
   return server.up && server.accepting && server.in_class &&
          (server.full || RoomOfServer(*servers.Find(server.server), "", TrashUseOf(meta).inodes != 0) == 0);

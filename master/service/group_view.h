@@ -53,7 +53,7 @@ class GroupView {
   void JudgeEtcdMembers() CAIRN_REQUIRES(mu_);
   void AddRisks(const MemberView& member, const ReplicationView& view, proto::MasterStatus* status) const
       CAIRN_REQUIRES(mu_);
-  // Of a master's name or an etcd endpoint: it has been up for longer than reports about it can be old.
+  // Whether this master or etcd endpoint has been up long enough that no report predates its start.
   bool Settled(const std::string& name) const CAIRN_REQUIRES(mu_);
 
   const Clock& clock_;

@@ -60,7 +60,7 @@ class ServingTerm {
   bool leads() const { return log_.leads() && !over_; }
   uint64_t epoch() const { return epoch_; }
   HistoryGate::State history() const;
-  // In all, and for each host.
+  // The limits on sessions in total and per host.
   std::pair<size_t, size_t> session_limits() const { return {max_sessions_, max_sessions_per_host_}; }
   grpc::Service& admin() const { return *admin_; }
 
@@ -75,7 +75,7 @@ class ServingTerm {
 
  private:
   void WakeCore();
-  // On the loop: has a round run, here or apart from it.
+  // Called on the loop. Runs a round, or wakes the core thread if it is running apart from the loop.
   void OnRoundDue();
   // While the socket thread runs the loop.
   void RunRoundsApart();

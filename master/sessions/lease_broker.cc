@@ -178,8 +178,7 @@ void LeaseBroker::OnWriteLeaseGranted(const LeaseChange& granted) {
     for (const HeldLease& held : deps_.leases.Holders(granted.inode)) {
       if (held.session == granted.session) continue;
       if (held.mode == LeaseMode::kRead && held.number > granted.lease) {
-        // A grant of the past, brought back after a loss of power: the reader came after it, and reads until
-        // it answers.
+        // This is a replayed grant. The reader's lease is newer, and is in use until it answers the recall.
         SendRecalls(
             deps_.leases.RecallOne(granted.inode, held.session, LeaseMode::kNone, false, deps_.time.now()));
         continue;

@@ -67,7 +67,7 @@ class SessionLifecycle {
   void Evict(Session& session, const std::string& reason);
   // Ends the oldest courtesy session of `host`, or of any host if that is empty.
   void EndOldestCourtesy(const std::string& host);
-  // It broke a rule, but may use what it was granted until the term of its last renewal is over.
+  // For a session that broke a rule. It keeps its leases until its last renewal expires.
   void StopRenewing(Session& session, const std::string& reason);
   // Stop renewing the sessions that have not answered a recall of a lease, or of delegated locks, in time.
   void ExpireLeaseRecalls(int64_t heard_ns);

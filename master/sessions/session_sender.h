@@ -35,7 +35,8 @@ class SessionSender {
 
   explicit SessionSender(Deps deps) : deps_(std::move(deps)) {}
 
-  // A message with the mark from before its content was read need not wait for changes that it did not see.
+  // Taken before a message's content is read. The message then need not wait for uncommitted changes that it
+  // did not see.
   using ReadMark = std::optional<uint64_t>;
   ReadMark Mark() const;
 

@@ -63,7 +63,7 @@ class Call {
   Result<pugi::xml_node> ReadXml(std::string_view root);
   // Before a document is parsed, once in a call. The memory stays reserved until the call ends.
   Status AwaitMemory(uint64_t bytes);
-  // More of it, if there is room now.
+  // Reserves more memory for parsing, without waiting.
   Status ReserveMemory(uint64_t bytes) { return parsed_.Add(bytes); }
 
   Status Answer(XmlWriter& xml) { return AnswerXml(exchange_, 200, xml); }

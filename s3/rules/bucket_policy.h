@@ -22,7 +22,7 @@ struct Action {
   std::string_view name;    // as in a policy, without "s3:"
   bool of_version = false;  // it names a versionId
 };
-// The one whose Allow grants it.
+// The action that an Allow statement must name to grant `action`.
 std::string_view GrantingAction(Action action);
 // Those whose Deny refuses it. Unlike in S3, a Deny for an object also covers its version: the only version
 // is the object.

@@ -22,7 +22,7 @@ inline constexpr std::string_view kAuthenticatedRead = "authenticated-read";
 bool MayHaveChanged(const Entry& entry);
 // Whether it is metadata that names a checksum, a time of modification or a size.
 bool DescribesContent(std::string_view name);
-// Without those, if the content may have changed since they were stored.
+// Omits such metadata if the content may have changed since it was stored.
 Fields AttributesOf(const Entry& entry);
 Fields TagsOf(const Entry& entry);
 

@@ -22,7 +22,7 @@ std::vector<InodeId> LiveFilesOfChunk(const MetaReader& reader, const proto::Chu
 // One for each reference: the live file, or else that of the newest snapshot. Live files come first.
 std::vector<InodeId> FilesOfChunk(const MetaReader& reader, const proto::ChunkRecord& record,
                                   size_t limit = SIZE_MAX);
-// Of the first of those.
+// The path of the first of those files.
 std::string PathOfChunk(const MetaReader& reader, const proto::ChunkRecord& record);
 
 // Its files, if it has any, are deleted: in the trash, in snapshots or held open.

@@ -118,7 +118,7 @@ bool MayPrune(Context& c, const WalkedPath& place) {
     return false;
   const auto parent = InodeRecordOf(c.txn(), place.parent);
   if (!parent || !CheckRemoveEntry(*parent, record, c.caller()).ok()) return false;
-  // The next put would make it again like this.
+  // Prune only if the next put would recreate the directory with these permissions.
   const InheritedAcl again = parent->default_acl().empty() ? InheritedAcl{"", 0777 & ~c.caller().umask()}
                                                            : InheritAcl(parent->default_acl(), 0777);
   return (again.mode & ~record.mode()) == 0 && (record.mode() & kSticky) == 0 &&

@@ -26,7 +26,7 @@ class HistoryCount {
   bool Step();
 
   SnapshotSpace& space() { return space_; }
-  // Those with a member that snapshots hold. None of their members is in space().
+  // The families of which snapshots keep a chunk. space() counts none of their chunks.
   std::set<uint64_t>& families() { return families_; }
 
   struct Holding {

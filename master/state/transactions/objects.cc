@@ -21,7 +21,7 @@ namespace {
 constexpr size_t kObjectAttributeBudgetBytes = 256 << 10;
 constexpr size_t kChildrenPerPage = 1000;
 
-// Of no file's owner or group.
+// Credentials that match no file's owner or group.
 const proto::Credentials& Stranger() {
   static const proto::Credentials kStranger = [] {
     proto::Credentials stranger;
