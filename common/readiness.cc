@@ -30,7 +30,7 @@ bool NotifySystemd(const std::string& path, const std::string& message) {
 }
 
 void ReportReadiness(const std::string& path, std::chrono::seconds patience,
-                     const std::function<std::string()>& obstacle, const std::future<void>& stop) {
+                     const std::function<std::string()>& obstacle, PeriodicThreads& thread) {
   const auto deadline = std::chrono::steady_clock::now() + patience;
   bool ready = false;
   std::string told;
@@ -40,7 +40,7 @@ void ReportReadiness(const std::string& path, std::chrono::seconds patience,
     const std::string message =
         "STATUS=" + EscapeLine(why.substr(0, kMaxUnitStatusBytes)) + (ready ? "\nREADY=1" : "");
     if (message != told && NotifySystemd(path, message)) told = message;
-  } while (stop.wait_for(std::chrono::milliseconds(ready ? 1000 : 20)) == std::future_status::timeout);
+  } while (thread.Sleep(ready ? kNanosPerSecond : 20 * kNanosPerMilli));
 }
 
 }  // namespace
@@ -53,14 +53,9 @@ Readiness::Readiness(std::chrono::seconds patience, std::function<std::string()>
   sigset_t before;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, &before);
-  thread_ =
-      std::thread(ReportReadiness, std::string(path), patience, std::move(obstacle), stop_.get_future());
+  thread_.Start(
+      std::bind_front(ReportReadiness, std::string(path), patience, std::move(obstacle), std::ref(thread_)));
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
-}
-
-Readiness::~Readiness() {
-  stop_.set_value();
-  if (thread_.joinable()) thread_.join();
 }
 
 std::unique_ptr<Readiness> Readiness::WhileLoading(const DaemonOptions& daemon) {

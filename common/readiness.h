@@ -8,12 +8,11 @@
 
 #include <chrono>
 #include <functional>
-#include <future>
 #include <memory>
 #include <string>
-#include <thread>
 
 #include "common/daemon.h"
+#include "common/periodic_threads.h"
 
 namespace cairn {
 
@@ -21,14 +20,12 @@ class Readiness {
  public:
   // `obstacle` is empty while the daemon serves. Does nothing without NOTIFY_SOCKET.
   Readiness(std::chrono::seconds patience, std::function<std::string()> obstacle);
-  ~Readiness();
 
   // Covers the wait for disks and their loading. Null for a daemon that is going to fork.
   static std::unique_ptr<Readiness> WhileLoading(const DaemonOptions& daemon);
 
  private:
-  std::promise<void> stop_;
-  std::thread thread_;
+  PeriodicThreads thread_;
 };
 
 }  // namespace cairn

@@ -1,7 +1,5 @@
 #include "s3/upkeep.h"
 
-#include <future>
-
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/object_names.h"
@@ -18,21 +16,18 @@ constexpr int64_t kCertificateCheckSeconds = 5;
 constexpr int64_t kCertificateWarningSeconds = int64_t{30} * 86'400;
 
 // Logs a failure once for as long as it stays the same.
-std::jthread Repeat(int64_t seconds, std::function<Status()> work) {
-  return std::jthread([seconds, work = std::move(work)](const std::stop_token& stop) {
-    const client::InterruptScope stopping([&] { return stop.stop_requested(); });
-    std::promise<void> stopped;
-    const std::future<void> timer = stopped.get_future();
-    const std::stop_callback wake(stop, [&] { stopped.set_value(); });
-    for (std::string last; !stop.stop_requested(); timer.wait_for(std::chrono::seconds(seconds))) {
+void Repeat(PeriodicThreads& thread, int64_t seconds, std::function<Status()> work) {
+  thread.Start([&thread, seconds, work = std::move(work)] {
+    const client::InterruptScope stopping([&] { return thread.stopping(); });
+    for (std::string last; !thread.stopping(); thread.Sleep(seconds * kNanosPerSecond)) {
       const std::string problem = work().message();
-      if (std::exchange(last, problem) != problem && !problem.empty() && !stop.stop_requested())
+      if (std::exchange(last, problem) != problem && !problem.empty() && !thread.stopping())
         CAIRN_LOG(Warning, "{}", EscapeLine(problem));
     }
   });
 }
 
-// Parts that a mount has copied, or taken from their bucket, alone or with the whole of it.
+// Expires upload parts that were copied or moved through a mount, on their own or with their whole bucket.
 Status SweepStrays(const Volume& volume, const Entry& found, const Uploads::Expiry& expiry) {
   const std::string& path = found.name();
   if (IsPartsDirectory(path)) {
@@ -50,13 +45,11 @@ Status SweepStrays(const Volume& volume, const Entry& found, const Uploads::Expi
 }  // namespace
 
 Upkeep::Upkeep(Cluster* cluster, Expiry* expiry, CertificateFiles* certificate, int64_t upload_expiry_seconds)
-    : cluster_(*cluster),
-      certificate_(certificate),
-      upload_expiry_seconds_(upload_expiry_seconds),
-      sweeper_(Repeat(std::min(kSweepSeconds, upload_expiry_seconds), [this] { return SweepUploads(); })),
-      expirer_(Repeat(expiry->period_seconds(), [expiry] { return expiry->Run(); })) {
+    : cluster_(*cluster), certificate_(certificate), upload_expiry_seconds_(upload_expiry_seconds) {
+  Repeat(sweeper_, std::min(kSweepSeconds, upload_expiry_seconds), [this] { return SweepUploads(); });
+  Repeat(expirer_, expiry->period_seconds(), [expiry] { return expiry->Run(); });
   if (certificate != nullptr)
-    renewer_ = Repeat(kCertificateCheckSeconds, [this] { return CheckCertificate(); });
+    Repeat(renewer_, kCertificateCheckSeconds, [this] { return CheckCertificate(); });
 }
 
 Status Upkeep::SweepUploads() {

@@ -3,8 +3,7 @@
 // Thread-safety: it has its own threads, which end with it.
 #pragma once
 
-#include <thread>
-
+#include "common/periodic_threads.h"
 #include "s3/expiry.h"
 #include "s3/http/certificate_files.h"
 #include "s3/store/cluster.h"
@@ -23,9 +22,9 @@ class Upkeep {
   Cluster& cluster_;
   CertificateFiles* const certificate_;
   const int64_t upload_expiry_seconds_;
-  std::jthread sweeper_;
-  std::jthread expirer_;
-  std::jthread renewer_;
+  PeriodicThreads sweeper_;
+  PeriodicThreads expirer_;
+  PeriodicThreads renewer_;
 };
 
 }  // namespace cairn::s3

@@ -18,15 +18,12 @@ constexpr int64_t kNoticePollMs = 50;
 }  // namespace
 
 LoadingReporter::LoadingReporter(Options options, const LoadProgress* progress)
-    : options_(std::move(options)), progress_(*progress), thread_(StartThread([this] { Run(); })) {}
-
-LoadingReporter::~LoadingReporter() {
-  sleeper_.Stop();
-  if (thread_.joinable()) thread_.join();
+    : options_(std::move(options)), progress_(*progress) {
+  thread_.StartIfPossible([this] { Run(); });
 }
 
 void LoadingReporter::Run() {
-  for (uint64_t notices = 0; sleeper_.Sleep(kNanosPerSecond); ++notices) {
+  for (uint64_t notices = 0; thread_.Sleep(kNanosPerSecond); ++notices) {
     if (notices == 0) Identify();
     proto::LoadingProgress& now = *message_.mutable_loading()->mutable_progress();
     now.set_disks(static_cast<uint32_t>(options_.directories.size()));
@@ -72,7 +69,7 @@ void LoadingReporter::TellMaster() {
   const Result<std::string> master = finder_->Next();
   const Status sent = master.ok() ? Send(*master) : master.status();
   if (master.ok()) finder_->Ended(sent.ok() ? Outcome::kServed : Outcome::kFailed);
-  if (!sent.ok()) CAIRN_LOG(Debug, "the master was not told of the loading: {}", sent.message());
+  if (!sent.ok()) CAIRN_LOG(Debug, "cannot report the loading progress to the master: {}", sent.message());
 }
 
 Status LoadingReporter::Send(const std::string& master) {
@@ -80,12 +77,12 @@ Status LoadingReporter::Send(const std::string& master) {
       const std::shared_ptr<net::MessageSocket> socket,
       net::MessageSocket::Connect(master, {.silence_ms = kNoticeTimeoutMs,
                                            .chunkserver = true,
-                                           .give_up = [this] { return sleeper_.stopped(); },
+                                           .give_up = [this] { return thread_.stopping(); },
                                            .security = keyring_}));
   finder_->Connected([socket] { socket->Cancel(); });
   const std::string bytes = message_.SerializeAsString();
   (void)socket->Write(std::as_bytes(std::span(bytes)));
-  for (int64_t waited_ms = 0; waited_ms < kNoticeTimeoutMs && !sleeper_.stopped();
+  for (int64_t waited_ms = 0; waited_ms < kNoticeTimeoutMs && !thread_.stopping();
        waited_ms += kNoticePollMs) {
     if (socket->AwaitInput(kNoticePollMs) && !socket->Read()) return socket->end();
   }

@@ -1,5 +1,5 @@
 // Tells the log and the master how far a starting server has read its disks, so that the master does not
-// replace its replicas meanwhile. A start of under a second says nothing.
+// replace its replicas meanwhile. A start that takes less than a second is not reported.
 //
 // Thread-safety: it has a thread of its own from construction to destruction.
 #pragma once
@@ -8,14 +8,13 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "chunkserver/disks/loading.h"
 #include "chunkserver/store/chunk_store.h"
 #include "common/discovery/leader_finder.h"
 #include "common/identity/keyring.h"
-#include "common/rate_limiter.h"
+#include "common/periodic_threads.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::chunkserver {
@@ -31,7 +30,6 @@ class LoadingReporter {
 
   // `progress` outlives the reporter.
   LoadingReporter(Options options, const LoadProgress* progress);
-  ~LoadingReporter();
 
  private:
   void Run();
@@ -42,12 +40,11 @@ class LoadingReporter {
 
   const Options options_;
   const LoadProgress& progress_;
-  RateLimiter sleeper_{0, SystemClock::Get()};
-  // Of the thread.
+  // Only the thread uses these.
   proto::ChunkserverMessage message_;
   std::shared_ptr<identity::Keyring> keyring_;
   std::optional<discovery::LeaderFinder> finder_;
-  std::thread thread_;
+  PeriodicThreads thread_;
 };
 
 }  // namespace cairn::chunkserver

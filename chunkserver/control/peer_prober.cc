@@ -32,16 +32,12 @@ PeerProber::PeerProber(const std::shared_ptr<identity::Keyring>& keyring, const 
                              .connect_timeout_ms = kPeerProbeTimeoutMs,
                              .backoff_max_ms = 100,
                              .socket_buffer_bytes = 0,
-                             .security = keyring}),
-      thread_([this] { Run(); }) {}
+                             .security = keyring}) {
+  thread_.Start([this] { Run(); });
+}
 
 PeerProber::~PeerProber() {
-  {
-    const MutexLock lock(mu_);
-    stopping_ = true;
-  }
-  stopped_.NotifyAll();
-  thread_.join();
+  thread_.Stop();
   loop_.Stop();
 }
 
@@ -108,8 +104,7 @@ void PeerProber::ProbeNextMaster() {
   }
   const auto probe =
       probe_master_(address, kPeerProbeTimeoutMs, [this, end_ns = clock_.NowNanos() + kPeerProbePeriodNanos] {
-        const MutexLock lock(mu_);
-        return stopping_ || clock_.NowNanos() > end_ns;
+        return thread_.stopping() || clock_.NowNanos() > end_ns;
       });
   const MutexLock lock(mu_);
   const auto found = masters_.find(address);
@@ -120,13 +115,10 @@ void PeerProber::ProbeNextMaster() {
 
 void PeerProber::Run() {
   pthread_setname_np(pthread_self(), "probe-peers");
-  while (true) {
+  do {
     ProbeServers();
     ProbeNextMaster();
-    const MutexLock lock(mu_);
-    if (!stopping_) stopped_.WaitFor(mu_, std::chrono::milliseconds(500));
-    if (stopping_) return;
-  }
+  } while (thread_.Sleep(kNanosPerSecond / 2));
 }
 
 }  // namespace cairn::chunkserver

@@ -8,12 +8,12 @@
 #include <map>
 #include <memory>
 #include <string>
-#include <thread>
 
 #include "common/identity/keyring.h"
 #include "common/mutex.h"
 #include "common/net/data_client.h"
 #include "common/net/event_loop.h"
+#include "common/periodic_threads.h"
 #include "proto/cairn/cluster.pb.h"
 
 namespace cairn::chunkserver {
@@ -22,8 +22,6 @@ class PeerProber {
  public:
   PeerProber(const std::shared_ptr<identity::Keyring>& keyring, const Clock* clock);
   ~PeerProber();
-  PeerProber(const PeerProber&) = delete;
-  PeerProber& operator=(const PeerProber&) = delete;
 
   void SetMasters(Uuid cluster, const proto::MasterDirectory& directory);
   void SetServer(ServerId server, const std::string& address);
@@ -45,13 +43,11 @@ class PeerProber {
   const discovery::Prober probe_master_;
   const Clock& clock_;
   mutable Mutex mu_;
-  CondVar stopped_;
-  bool stopping_ CAIRN_GUARDED_BY(mu_) = false;
   std::map<std::string, Target> masters_ CAIRN_GUARDED_BY(mu_);
   std::map<ServerId, Target> servers_ CAIRN_GUARDED_BY(mu_);
   net::EventLoopThread loop_{"probe-io"};
   net::DataClient client_;  // its destructor runs callbacks
-  std::thread thread_;
+  PeriodicThreads thread_;
 };
 
 }  // namespace cairn::chunkserver

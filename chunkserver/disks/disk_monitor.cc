@@ -16,23 +16,17 @@ DiskMonitor::DiskMonitor(std::string path, ChunkStore* store, DiskMonitorOptions
       store_(*store),
       options_(options),
       damage_(std::move(damage)),
-      on_hang_(std::move(on_hang)),
-      sleeper_(0, SystemClock::Get()) {
-  threads_.emplace_back([this] { ReportLostReplicas(); });
+      on_hang_(std::move(on_hang)) {
+  threads_.Start([this] { ReportLostReplicas(); });
   if (options_.hung_after_ms == 0) return;
-  threads_.emplace_back([this] { RunProbes(); });
-  threads_.emplace_back([this] { TimeProbes(); });
-}
-
-DiskMonitor::~DiskMonitor() {
-  sleeper_.Stop();
-  for (std::thread& thread : threads_) thread.join();
+  threads_.Start([this] { RunProbes(); });
+  threads_.Start([this] { TimeProbes(); });
 }
 
 void DiskMonitor::RunProbes() {
   uint64_t number = 0;
   int after_failure = 15;  // a file system turns read-only some seconds after its first error
-  while (sleeper_.Sleep(options_.hung_after_ms * kNanosPerMilli / 4) && !store_.read_only()) {
+  while (threads_.Sleep(options_.hung_after_ms * kNanosPerMilli / 4) && !store_.read_only()) {
     if (store_.failed() && after_failure-- == 0) return;
     probe_ = ++number;
     const int64_t began_ns = SystemClock::Get()->NowNanos();
@@ -46,7 +40,7 @@ void DiskMonitor::RunProbes() {
 void DiskMonitor::TimeProbes() {
   const int64_t tick_ms = std::clamp<int64_t>(options_.hung_after_ms / 16, 1, 500);
   HangDetector detector(options_.hung_after_ms);
-  while (sleeper_.Sleep(tick_ms * kNanosPerMilli)) {
+  while (threads_.Sleep(tick_ms * kNanosPerMilli)) {
     const uint64_t before_ms = store_.hung_ms();
     const uint64_t hung_ms = detector.Tick(tick_ms, probe_, store_.progress());
     store_.set_hung_ms(hung_ms);
@@ -66,7 +60,7 @@ void DiskMonitor::ReportLostReplicas() {
   constexpr size_t kBurst = 256;  // the control stream drops reports when its queue is full
   std::set<ChunkId> lost;
   uint64_t checks = 0;  // since the last loss
-  while (sleeper_.Sleep(options_.segment_check_ms * kNanosPerMilli) && !store_.failed()) {
+  while (threads_.Sleep(options_.segment_check_ms * kNanosPerMilli) && !store_.failed()) {
     if (auto found = store_.FindLostReplicas(); !found.ok()) {
       CAIRN_LOG(Warning, "{}: checking the segment files: {}", path_, found.status().message());
     } else if (!found->empty()) {
@@ -83,7 +77,7 @@ void DiskMonitor::ReportLostReplicas() {
         continue;
       }
       damage_(*chunk++, 0, info.length, "a segment file of " + path_ + " is missing or truncated");
-      if (++sent % kBurst == 0 && !sleeper_.Sleep(50 * kNanosPerMilli)) return;
+      if (++sent % kBurst == 0 && !threads_.Sleep(50 * kNanosPerMilli)) return;
     }
   }
 }

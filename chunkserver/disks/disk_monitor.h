@@ -10,11 +10,9 @@
 #include <cstdint>
 #include <functional>
 #include <string>
-#include <thread>
-#include <vector>
 
 #include "chunkserver/store/chunk_store.h"
-#include "common/rate_limiter.h"
+#include "common/periodic_threads.h"
 
 namespace cairn::chunkserver {
 
@@ -28,7 +26,6 @@ class DiskMonitor {
   // The store outlives the monitor. `on_hang` runs each time the disk becomes hung.
   DiskMonitor(std::string path, ChunkStore* store, DiskMonitorOptions options, DamageSink damage,
               std::function<void()> on_hang);
-  ~DiskMonitor();
 
  private:
   void RunProbes();
@@ -40,9 +37,8 @@ class DiskMonitor {
   const DiskMonitorOptions options_;
   const DamageSink damage_;
   const std::function<void()> on_hang_;
-  RateLimiter sleeper_;
   std::atomic<uint64_t> probe_{0};  // the number of the probe under way; 0: none
-  std::vector<std::thread> threads_;
+  PeriodicThreads threads_;
 };
 
 }  // namespace cairn::chunkserver

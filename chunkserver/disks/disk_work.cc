@@ -12,16 +12,14 @@ DiskWork::DiskWork(Ports ports, const DiskWorkOptions& options)
     : ports_(std::move(ports)),
       started_ns_(ports_.clock->NowNanos()),
       drainer_(ports_.disks, 0, ports_.clock, [this] { return drains_yield_ && ServesClients(); }),
-      balancer_(ports_.disks, 0, ports_.clock, [this] { return drains_yield_ && ServesClients(); }),
-      sleeper_(0, ports_.clock) {
+      balancer_(ports_.disks, 0, ports_.clock, [this] { return drains_yield_ && ServesClients(); }) {
   SetRates(options);
   drainer_.Start();
   if (ports_.disks->count() > 1) balancer_.Start();
   for (const auto& [path, store] : ports_.disks->named_stores()) {
-    // Apart from the heartbeats that report it: a disk that is busy for seconds must not make its server look
-    // dead.
-    usage_threads_.emplace_back([this, disk = store] {
-      while (sleeper_.Sleep(kNanosPerSecond / 2)) ports_.disks->RefreshUsage(disk);
+    // Not on the heartbeat thread: a disk that is busy for seconds must not make its server look dead.
+    usage_threads_.Start([this, disk = store] {
+      while (usage_threads_.Sleep(kNanosPerSecond / 2)) ports_.disks->RefreshUsage(disk);
     });
     reclaimers_.emplace_back(store, options.reclaim, ports_.clock, ports_.quiet_ns);
     monitors_.emplace_back(path, store, options.monitor, ports_.damage, ports_.on_hang);
@@ -32,8 +30,7 @@ void DiskWork::Stop() {
   balancer_.Stop();
   reclaimers_.clear();
   monitors_.clear();
-  sleeper_.Stop();
-  usage_threads_.clear();
+  usage_threads_.Stop();
   drainer_.Stop();
   scrubber_->Stop();
 }
@@ -48,7 +45,7 @@ void DiskWork::SetRates(const DiskWorkOptions& options) {
     return std::tuple(o.rate_bytes_per_second, o.fixed_rate, o.period_ms, o.pass_interval_ms);
   };
   if (scrubber_ && pace(scrubbing_) == pace(options.scrubber)) return;
-  scrubber_.reset();  // the next goes on where this one stops
+  scrubber_.reset();  // the new scrubber resumes where this one stops
   scrubbing_ = options.scrubber;
   scrubbing_.clients = [this] { return ServesClients(); };
   scrubbing_.first_pass_after_ms -=
@@ -57,7 +54,7 @@ void DiskWork::SetRates(const DiskWorkOptions& options) {
   scrubber_->Start();
 }
 
-// One may be waiting for a seek.
+// Allows for longer pauses than CopyPace does, because a client may be waiting for a seek.
 bool DiskWork::ServesClients() const { return ports_.quiet_ns() < 5 * CopyPace::kQuietNanos; }
 
 }  // namespace cairn::chunkserver

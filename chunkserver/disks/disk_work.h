@@ -9,14 +9,13 @@
 #include <list>
 #include <memory>
 #include <optional>
-#include <thread>
-#include <vector>
 
 #include "chunkserver/disks/disk_balancer.h"
 #include "chunkserver/disks/disk_drainer.h"
 #include "chunkserver/disks/disk_monitor.h"
 #include "chunkserver/disks/reclaimer.h"
 #include "chunkserver/disks/scrubber.h"
+#include "common/periodic_threads.h"
 
 namespace cairn::chunkserver {
 
@@ -57,11 +56,10 @@ class DiskWork {
   std::unique_ptr<Scrubber> scrubber_;
   DiskDrainer drainer_;
   DiskBalancer balancer_;
-  RateLimiter sleeper_;
   // One for each disk: a disk that hangs must not let the others fill up.
   std::list<Reclaimer> reclaimers_;
   std::list<DiskMonitor> monitors_;
-  std::vector<std::jthread> usage_threads_;
+  PeriodicThreads usage_threads_;
 };
 
 }  // namespace cairn::chunkserver

@@ -7,20 +7,19 @@
 #include <chrono>
 #include <ctime>
 #include <functional>
-#include <stop_token>
-#include <thread>
 
 #include "cli/copy/progress.h"
 #include "cli/copy/throttle.h"
 #include "cli/snapshots/snapshot_volume.h"
 #include "client/snapshots/receiver.h"
+#include "common/periodic_threads.h"
 
 namespace cairn::cli {
 namespace {
 
 using proto::MirrorRequest;
 
-constexpr std::chrono::seconds kMirrorReportInterval{2};
+constexpr int64_t kMirrorReportNanos = 2 * kNanosPerSecond;
 constexpr std::chrono::seconds kMirrorReportPatience{3};
 constexpr int64_t kLeastKeptByDefault = 2;
 
@@ -44,17 +43,6 @@ class ReportingSink final : public client::StreamSink {
   client::StreamSink& next_;
   Progress& progress_;
 };
-
-// Has a thread of its own, because one write over a slow link may take minutes.
-void ReportUntilStopped(const std::stop_token& stop, const std::function<Status()>& report) {
-  const client::InterruptScope scope([&stop] { return stop.stop_requested(); });
-  for (auto last = std::chrono::steady_clock::now(); !stop.stop_requested();) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-    if (std::chrono::steady_clock::now() - last < kMirrorReportInterval) continue;
-    (void)report();  // the transfer notices an outage itself
-    last = std::chrono::steady_clock::now();
-  }
-}
 
 }  // namespace
 
@@ -188,7 +176,7 @@ Result<proto::SnapshotRecord> MirrorPass::TakeSnapshot() const {
 }
 
 Result<bool> MirrorPass::NeedsSending(const proto::SnapshotRecord& snapshot) const {
-  // Anybody else's snapshot may be removed, and is no base to rely on.
+  // A snapshot that this mirror did not take may be removed at any time, so it is not a safe base.
   if (!base_ || !IsOwn(base_->at_source.record()) || !base_->identical()) return true;
   CAIRN_ASSIGN_OR_RETURN(const bool changed, source_.Changed(base_->at_source.record().id(), snapshot.id()));
   if (changed) return true;
@@ -210,17 +198,20 @@ Status MirrorPass::Send(const proto::SnapshotRecord& snapshot) {
   Progress progress(context_, options_.quiet, "sent");
   progress.ExpectedIsUnknown();
   ReportingSink sink(receiver, progress);
-  std::jthread reporter(ReportUntilStopped, [&] {
-    proto::MirrorLink link;
-    link.set_sending(true);
-    link.set_sent_bytes(progress.bytes());
-    return Report(link);
+  PeriodicThreads reporter;  // one write over a slow link may block this thread for minutes
+  reporter.Start([&] {
+    const client::InterruptScope scope([&] { return reporter.stopping(); });
+    while (reporter.Sleep(kMirrorReportNanos)) {
+      proto::MirrorLink link;
+      link.set_sending(true);
+      link.set_sent_bytes(progress.bytes());
+      (void)Report(link);  // the transfer notices an outage itself
+    }
   });
   Status status = client::SendSnapshot(source_.session, plan, begun->checkpoint(), sink, &unreadable_key_);
   if (status.ok()) status = receiver.Flush();
   progress.Finish();
-  reporter.request_stop();
-  reporter.join();
+  reporter.Stop();
   if (status.ok()) status = receiver.Commit();
   // Resuming would insist on this snapshot, although a later one may fit. A failed abort is repeated next
   // time.
@@ -307,7 +298,7 @@ void MirrorPass::ReportEnd(const Status& failure) const {
       if (!ours || link.incoming() != (end == &target_)) continue;
       link.set_sending(false);
       if (!Interrupted()) link.set_error(MirrorReportText(Describe(failure)));
-      (void)end->Ask(MirrorRequest::REPORT, link);  // otherwise the growing lag tells
+      (void)end->Ask(MirrorRequest::REPORT, link);  // if this fails, the growing lag shows the problem
     }
   }
 }

@@ -14,22 +14,8 @@ BackupSchedule::BackupSchedule(const BackupOptions& options, MetaStore* store, c
     : options_(options),
       clock_(clock),
       callbacks_(std::move(callbacks)),
-      folder_(store, options.directory, options.keep),
-      thread_([this] { Run(); }) {}
-
-BackupSchedule::~BackupSchedule() {
-  {
-    MutexLock lock(mu_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-  thread_.join();
-}
-
-bool BackupSchedule::Pause(std::chrono::milliseconds time) {
-  MutexLock lock(mu_);
-  if (!stopping_) wake_.wait_for(mu_, time);
-  return !stopping_;
+      folder_(store, options.directory, options.keep) {
+  thread_.Start([this] { Run(); });
 }
 
 Status BackupSchedule::Supervise(std::function<Status()> job, Store store) {
@@ -43,7 +29,7 @@ Status BackupSchedule::Supervise(std::function<Status()> job, Store store) {
       store == Store::kUsed ? std::max(kLeastCopySeconds, options_.interval_seconds / 4) : kDirectorySeconds;
   int64_t late_ns = clock_->NowNanos() + limit_seconds * kNanosPerSecond;
   while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
-    if (store == Store::kUnused && !Pause({})) {
+    if (store == Store::kUnused && thread_.stopping()) {
       worker.detach();
       return {StatusCode::kCancelled, "the master stops"};
     }
@@ -83,11 +69,11 @@ void BackupSchedule::Run() {
   if (Supervise(list, Store::kUnused).code() == StatusCode::kCancelled) return;
   state_ = {.interval_seconds = interval_seconds, .last_unix_seconds = *newest};
   callbacks_.changed(state_);
-  // A restart keeps the rhythm: a master that restarts often must not rotate its older backups away.
+  // A restart keeps the schedule: a master that restarts often must not rotate its older backups away.
   const int64_t age_seconds =
       std::clamp<int64_t>(unix_seconds() - state_.last_unix_seconds, 0, interval_seconds);
   int64_t due_ns = clock_->NowNanos() + (interval_seconds - age_seconds) * kNanosPerSecond;
-  while (Pause(std::chrono::seconds(1))) {
+  while (thread_.Sleep(kNanosPerSecond)) {
     if (clock_->NowNanos() < due_ns || !callbacks_.current()) continue;
     const int64_t began = unix_seconds();
     const Status status = BackUp(began);

@@ -1,18 +1,16 @@
 // A thread that backs the metadata up at an interval. The directory may be a share that hangs, so other
-// threads work in it, and this one reports them when they are late.
+// threads work in it, and this one reports them when they are late. Destruction waits for a running backup.
 //
 // Thread-safety: constructed and destroyed by one thread; the callbacks run on its own.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "common/clock.h"
 #include "common/mount_guard.h"
-#include "common/mutex.h"
+#include "common/periodic_threads.h"
 #include "master/recovery/backup_folder.h"
 
 namespace cairn::master {
@@ -39,12 +37,10 @@ class BackupSchedule {
   };
 
   BackupSchedule(const BackupOptions& options, MetaStore* store, const Clock* clock, Callbacks callbacks);
-  ~BackupSchedule();  // waits for a backup that is being made
 
  private:
   void Run();
-  bool Pause(std::chrono::milliseconds time);  // false: it is stopping
-  // Runs `job` on a thread of its own. A job that does not use the store is left behind at a stop.
+  // Runs `job` on a thread of its own. A job that does not use the store is abandoned at shutdown.
   enum class Store : uint8_t { kUnused, kUsed };
   Status Supervise(std::function<Status()> job, Store store);
   Status BackUp(int64_t unix_seconds);
@@ -53,11 +49,8 @@ class BackupSchedule {
   const Clock* const clock_;
   const Callbacks callbacks_;
   BackupFolder folder_;
-  BackupState state_;  // of the thread
-  Mutex mu_;
-  std::condition_variable_any wake_;
-  bool stopping_ CAIRN_GUARDED_BY(mu_) = false;
-  std::thread thread_;
+  BackupState state_;  // only the thread uses it
+  PeriodicThreads thread_;
 };
 
 }  // namespace cairn::master

@@ -22,15 +22,8 @@ std::string ExpiryFinding(const std::string& what, int64_t left_seconds) {
   return fmt::format("{} expires in {} days", what, left_seconds / kDaySeconds);
 }
 
-HostWatch::HostWatch(const MasterContext& context) : context_(context), thread_([this] { Run(); }) {}
-
-HostWatch::~HostWatch() {
-  {
-    const MutexLock lock(mu_);
-    stopping_ = true;
-  }
-  stopped_.NotifyAll();
-  thread_.join();
+HostWatch::HostWatch(const MasterContext& context) : context_(context) {
+  thread_.Start([this] { Run(); });
 }
 
 proto::MasterStatus HostWatch::Findings() const {
@@ -92,7 +85,7 @@ void HostWatch::Run() {
   std::set<std::string> unlinked, unlinked_before;
   std::string inputs;
   proto::MasterStatus looked;
-  for (uint64_t look = 1;; ++look) {
+  for (uint64_t look = 1; look == 1 || thread_.Sleep(3 * kNanosPerSecond); ++look) {
     if (const std::string now = Inputs(); std::exchange(inputs, now) != now) looked = Look();
     proto::MasterStatus found = looked;
     // Each member renders all its metrics for this, and the leader's warning is enough.
@@ -106,8 +99,6 @@ void HostWatch::Run() {
                       fmt::join(unlinked, " and ")));
     const MutexLock lock(mu_);
     findings_ = std::move(found);
-    if (!stopping_) stopped_.WaitFor(mu_, std::chrono::seconds(3));
-    if (stopping_) return;
   }
 }
 

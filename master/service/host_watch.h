@@ -5,9 +5,9 @@
 #pragma once
 
 #include <string>
-#include <thread>
 
 #include "common/mutex.h"
+#include "common/periodic_threads.h"
 #include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
@@ -20,9 +20,6 @@ std::string ExpiryFinding(const std::string& what, int64_t left_seconds);
 class HostWatch {
  public:
   explicit HostWatch(const MasterContext& context);
-  ~HostWatch();
-  HostWatch(const HostWatch&) = delete;
-  HostWatch& operator=(const HostWatch&) = delete;
 
   // Only `warnings` and `unfit` are set.
   proto::MasterStatus Findings() const;
@@ -35,10 +32,8 @@ class HostWatch {
 
   const MasterContext& context_;
   mutable Mutex mu_;
-  CondVar stopped_;
-  bool stopping_ CAIRN_GUARDED_BY(mu_) = false;
   proto::MasterStatus findings_ CAIRN_GUARDED_BY(mu_);
-  std::thread thread_;
+  PeriodicThreads thread_;
 };
 
 }  // namespace cairn::master

@@ -5,6 +5,8 @@
 #include <chrono>
 #include <future>
 
+#include "common/periodic_threads.h"
+
 namespace cairn {
 namespace {
 
@@ -57,6 +59,20 @@ TEST(RateLimiterTest, WithoutALimitNobodyWaits) {
   RateLimiter limiter(0, &clock);
   EXPECT_TRUE(limiter.Take(UINT32_MAX));
   EXPECT_EQ(limiter.Reserve(UINT32_MAX).end_ns, clock.NowNanos());
+}
+
+TEST(PeriodicThreadsTest, DestructionWakesAndJoinsEveryThread) {
+  std::atomic<int> woken{0};
+  {
+    PeriodicThreads threads;
+    const auto loop = [&] {
+      if (!threads.Sleep(10 * kNanosPerSecond) && threads.stopping()) ++woken;
+    };
+    threads.Start(loop);
+    threads.StartIfPossible(loop);
+    EXPECT_TRUE(threads.Sleep(kNanosPerMilli));
+  }
+  EXPECT_EQ(woken, 2);
 }
 
 }  // namespace
