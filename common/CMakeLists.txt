@@ -14,7 +14,7 @@ cairn_library(cairn_rocksdb_env SOURCES rocksdb_env.cc DEPS cairn_daemon)
 target_link_libraries(cairn_rocksdb_env PRIVATE cairn_rocksdb)
 
 # Names in JSON and in protobuf messages.
-cairn_library(cairn_json_names SOURCES json_names.cc DEPS cairn_common nlohmann_json::nlohmann_json)
+cairn_library(cairn_json_names SOURCES json_names.cc DEPS cairn_common nlohmann_json::nlohmann_json OpenSSL::Crypto)
 cairn_library(cairn_proto_text SOURCES proto_text.cc DEPS cairn_common protobuf::libprotobuf)
 
 # The administrator's token, for the master and the CLI.

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "common/base64.h"
 #include "common/escape.h"
 
 namespace cairn {
@@ -11,38 +12,7 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::string_view kBase64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
 std::string CompanionKey(const std::string& key) { return key + "_base64"; }
-
-// RFC 4648, section 4.
-std::string ToBase64(std::string_view bytes) {
-  std::string text;
-  for (size_t at = 0; at < bytes.size(); at += 3) {
-    const std::string_view group = bytes.substr(at, 3);
-    size_t bits = 0;
-    for (size_t i = 0; i < 3; ++i)
-      bits = (bits << 8U) | (i < group.size() ? static_cast<unsigned char>(group[i]) : 0U);
-    for (size_t i = 0; i < 4; ++i)
-      text += i <= group.size() ? kBase64Digits[(bits >> (18 - 6 * i)) & 63U] : '=';
-  }
-  return text;
-}
-
-// Stops at the first character that is not a digit.
-std::string FromBase64(std::string_view text) {
-  std::string bytes;
-  size_t bits = 0;
-  size_t count = 0;
-  for (const char digit : text.substr(0, text.find_first_not_of(kBase64Digits))) {
-    bits = (bits << 6U) | kBase64Digits.find(digit);
-    count += 6;
-    if (count < 8) continue;
-    count -= 8;
-    bytes += static_cast<char>((bits >> count) & 0xFFU);
-  }
-  return bytes;
-}
 
 std::string DumpReplacing(const json& value, int indent = -1) {
   return value.dump(indent, ' ', false, json::error_handler_t::replace);
@@ -58,7 +28,7 @@ void AddCompanions(json& node, std::string (*decode)(std::string_view)) {
     return text != nullptr && (!IsUtf8(*text) || decode(*text) != *text);
   };
   const auto companion = [decode](const json& value) {
-    return value.is_string() ? json(ToBase64(decode(value.get_ref<const std::string&>()))) : json();
+    return value.is_string() ? json(Base64(decode(value.get_ref<const std::string&>()))) : json();
   };
   auto& members = node.get_ref<json::object_t&>();
   json::object_t added;
@@ -74,7 +44,7 @@ void AddCompanions(json& node, std::string (*decode)(std::string_view)) {
 
 void RestoreString(json& value, const json& companion) {
   if (!value.is_string() || !companion.is_string()) return;
-  json exact = FromBase64(companion.get_ref<const std::string&>());
+  json exact = FromBase64Prefix(companion.get_ref<const std::string&>());
   if (DumpReplacing(exact) == DumpReplacing(value)) value = std::move(exact);
 }
 
@@ -103,7 +73,7 @@ void AddDecodedNames(json& document) { AddCompanions(document, DecodeName); }
 
 void SetShownName(json& object, const std::string& key, const std::string& shown, const std::string& exact) {
   object[key] = shown;
-  if (exact != shown) object[CompanionKey(key)] = ToBase64(exact);
+  if (exact != shown) object[CompanionKey(key)] = Base64(exact);
 }
 
 }  // namespace cairn

@@ -1,7 +1,5 @@
 #include "s3/wire/text.h"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -72,24 +70,6 @@ std::string Hex(std::string_view bytes) {
   for (const unsigned char byte : bytes)
     text += {"0123456789abcdef"[byte >> 4], "0123456789abcdef"[byte & 15]};
   return text;
-}
-
-std::string Base64(std::string_view bytes) {
-  std::string text((bytes.size() + 2) / 3 * 4 + 1, '\0');
-  text.resize(EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                              reinterpret_cast<const unsigned char*>(bytes.data()),
-                              static_cast<int>(bytes.size())));
-  return text;
-}
-
-std::optional<std::string> FromBase64(std::string_view text) {
-  if (text.empty()) return "";
-  std::string bytes(text.size(), '\0');
-  const int length = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                     reinterpret_cast<const unsigned char*>(std::string(text).c_str()),
-                                     static_cast<int>(text.size()));
-  bytes.resize(std::max<ptrdiff_t>(0, length - std::ranges::count(text, '=')));
-  return Base64(bytes) == text ? std::optional(bytes) : std::nullopt;
 }
 
 std::string UriEncode(std::string_view bytes, std::string_view kept) {

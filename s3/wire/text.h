@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base64.h"
+
 namespace cairn::s3 {
 
 std::string_view Trim(std::string_view text, std::string_view padding = " \t");
@@ -22,8 +24,6 @@ bool MatchesPattern(std::string_view pattern, std::string_view text);
 std::optional<uint64_t> ParseNumber(std::string_view text, int base = 10);
 
 std::string Hex(std::string_view bytes);
-std::string Base64(std::string_view bytes);
-std::optional<std::string> FromBase64(std::string_view text);
 
 // Escapes all but the unreserved characters of RFC 3986 and those in `kept`.
 std::string UriEncode(std::string_view bytes, std::string_view kept = "");

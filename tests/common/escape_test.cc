@@ -7,6 +7,7 @@
 #include <random>
 #include <vector>
 
+#include "common/base64.h"
 #include "common/json_names.h"
 
 namespace cairn {
@@ -63,6 +64,16 @@ TEST(Escape, AnEditedStringWinsOverItsCompanion) {
   auto document = nlohmann::json::parse(R"({"path": "/new", "path_base64": "L2NhZuk="})");
   RestoreExactNames(document);
   EXPECT_EQ(document["path"].get<std::string>(), "/new");
+}
+
+TEST(Base64Test, OnlyThePrefixDecoderAcceptsOtherSpellings) {
+  EXPECT_EQ(Base64("\xfb\xff"), "+/8=");
+  EXPECT_EQ(FromBase64("+/8="), "\xfb\xff");
+  EXPECT_EQ(FromBase64(""), "");
+  for (const char* text : {"+/8", "+/9=", "+/8==", "+/8=\n", "+/8=AAAA", "+/8-"}) {
+    EXPECT_FALSE(FromBase64(text)) << text;
+    EXPECT_EQ(FromBase64Prefix(text), "\xfb\xff") << text;
+  }
 }
 
 }  // namespace
