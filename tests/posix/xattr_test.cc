@@ -171,6 +171,7 @@ TEST_F(XattrTest, WritesSideBySideDropCapabilitiesOnce) {
       });
     }
     for (std::thread& writer : writers) writer.join();
+    FAILS(ENODATA, getxattr(P("f"), "security.capability", nullptr, 0));
   }
   close(fd);
 }
