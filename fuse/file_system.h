@@ -111,9 +111,6 @@ class FileSystem {
   // and `cairn umount` needs the status socket to learn what became of the writes.
   void SetStarting(bool starting);
   void AwaitStarted() const;
-  // INIT was answered: the kernel sends requests.
-  bool initialized() const { return initialized_.load(); }
-  void SetInitialized() { initialized_.store(true); }
   // Whether what is written past the kernel's pages (FOPEN_DIRECT_IO) drops those in its way: Linux 6.6 and later do.
   bool direct_drops_pages() const { return direct_drops_pages_.load(); }
   void SetDirectDropsPages(bool drops) { direct_drops_pages_.store(drops); }
@@ -155,7 +152,6 @@ class FileSystem {
   std::atomic<int64_t> waits_end_ns_{INT64_MAX};
   CopyUps copy_ups_{*this};
   ErrorLog errors_;
-  std::atomic<bool> initialized_{false};
   std::atomic<bool> direct_drops_pages_{false};
   RequestsInProgress requests_;
   CallRecorder calls_;

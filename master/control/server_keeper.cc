@@ -163,11 +163,6 @@ bool ServerKeeper::Drained(ServerId server) {
   return drained;
 }
 
-int64_t ServerKeeper::DrainSeenSince(ServerId server) const {
-  auto it = drains_.find(server);
-  return it == drains_.end() ? deps_.time.now() : it->second.since_ns;
-}
-
 void ServerKeeper::Tick() {
   if (deps_.time.now() < next_ns_) return;
   next_ns_ = deps_.time.now() + kServersPeriodNanos;

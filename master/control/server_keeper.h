@@ -63,8 +63,6 @@ class ServerKeeper {
   // Maintenances keep their remaining time.
   void OnClockJump(int64_t jump_seconds);
   void Tick();
-  // Since the drain began or the master started, whichever is later: for the expected duration.
-  int64_t DrainSeenSince(ServerId server) const;
 
  private:
   struct Drain {

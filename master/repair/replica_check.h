@@ -12,8 +12,6 @@ namespace cairn::master {
 class Commander;
 class IdAllocator;
 class MetaReader;
-class Reconfigurations;
-class RepairManager;
 class ReplicaAudit;
 class RoundClock;
 class ServerRegistry;
@@ -30,14 +28,12 @@ class ReplicaChecker {
     const IdAllocator& ids;
     const ServerRegistry& servers;
     Commander& commander;
-    const Reconfigurations& reconfigurations;
     ReplicaAudit& audit;
-    const RepairManager& repair;
   };
 
   explicit ReplicaChecker(const Deps& deps) : deps_(deps) {}
 
-  // Which replicas are not what the metadata says, a page at a time. Changes nothing itself; what it finds is
+  // Lists one page of the replicas that differ from the metadata. Changes nothing itself; what it finds is
   // repaired like anything that a chunkserver reports.
   void CheckReplicas(const proto::FsckReplicasRequest& request,
                      std::function<void(proto::FsckReplicasResponse)> done);

@@ -25,7 +25,6 @@ class Recoveries;
 class RepairManager;
 class RoundClock;
 class Scheduler;
-class SessionRegistry;
 class SpaceGuard;
 
 class LeaseRequestOp final : public RequestOp {
@@ -37,7 +36,6 @@ class LeaseRequestOp final : public RequestOp {
     const MetaReader& meta;
     IdAllocator& ids;
     const SpaceGuard& space;
-    const SessionRegistry& sessions;
     LeaseTable& leases;
     LeaseBroker& broker;
     ForgottenWrites& forgotten;

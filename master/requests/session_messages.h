@@ -21,7 +21,6 @@ class MetaReader;
 class RequestMetrics;
 class RoundClock;
 class Scheduler;
-class ServerRegistry;
 class SessionAccess;
 class SessionHandshake;
 class SessionLifecycle;
@@ -39,7 +38,6 @@ class SessionMessages {
     Scheduler& scheduler;
     CommitPipeline& pipeline;
     const MetaReader& meta;
-    const ServerRegistry& servers;
     SessionRegistry& sessions;
     const LeaseTable& leases;
     SessionSender& to_sessions;

@@ -28,7 +28,6 @@ class LatencyWatch {
   void Update(const proto::Traffic& traffic, int64_t now_ns);
   // Mean of the last seconds, in milliseconds; 0: clients asked for none, or too few to tell.
   double RecentMs(Kind kind) const { return kinds_[kind].recent_ms; }
-  double UsualMs(Kind kind) const { return kinds_[kind].usual_ms; }
 
   // How many times as long as usual the worst kind takes. A few milliseconds more or less never count.
   struct Slowdown {
