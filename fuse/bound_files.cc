@@ -59,7 +59,7 @@ std::optional<std::map<uint64_t, std::string>> MountRootsAnywhere(const std::str
 void BoundFiles::Start(const std::string& device) {
   const MutexLock lock(mu_);
   device_ = device;
-  own_table_ = net::Socket(open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC));
+  own_table_ = UniqueFd(open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC));
   thread_ = std::jthread([this](const std::stop_token& stop) { Main(stop); });
 }
 
@@ -108,7 +108,7 @@ void BoundFiles::Scan() {
   CloseUnbound();
 }
 
-// Not through the kernel, where the removal that waits for this holds the directory's lock.
+// Resolves the path without the kernel, because the waiting unlink holds the directory's lock there.
 Result<InodeId> BoundFiles::KeepFileAt(const std::string& path) {
   client::Client& client = fs_.client();
   CAIRN_ASSIGN_OR_RETURN(client::Entry entry, client.GetAttr({}, fs_.options().root));

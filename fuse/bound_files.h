@@ -18,7 +18,7 @@
 
 #include "client/client.h"
 #include "common/mutex.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::proto {
 class KernelHandover;
@@ -68,7 +68,7 @@ class BoundFiles {
   std::atomic<int> scans_due_{kScansAfterLookup};
   Mutex mu_;
   std::string device_ CAIRN_GUARDED_BY(mu_);
-  net::Socket own_table_ CAIRN_GUARDED_BY(mu_);  // polled; one of another namespace would keep that alive
+  UniqueFd own_table_ CAIRN_GUARDED_BY(mu_);  // polled; one of another namespace would keep that alive
   std::map<uint64_t, Source> sources_ CAIRN_GUARDED_BY(mu_);  // by mount id
   std::map<InodeId, Kept> kept_ CAIRN_GUARDED_BY(mu_);
   std::chrono::steady_clock::time_point next_scan_ CAIRN_GUARDED_BY(mu_);

@@ -10,7 +10,7 @@
 #include <fstream>
 
 #include "common/log.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 #include "fuse/thread_calls.h"
 
 namespace cairn::fuse {
@@ -37,7 +37,7 @@ void HiddenCallers::Check(pid_t thread) {
   if (cause_.load() != nullptr) return;
   if (thread == 0) return Note("they are outside its PID namespace");
   // The sender of an asynchronous write may just have exited, which gives other errors.
-  const net::Socket file(open(fmt::format("/proc/{}/syscall", thread).c_str(), O_RDONLY | O_CLOEXEC));
+  const UniqueFd file(open(fmt::format("/proc/{}/syscall", thread).c_str(), O_RDONLY | O_CLOEXEC));
   char first = 0;
   if ((!file || read(file.fd(), &first, 1) < 0) && (errno == EACCES || errno == EPERM))
     Note("it may not trace them");

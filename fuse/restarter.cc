@@ -16,6 +16,7 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/net/local_socket.h"
+#include "common/net/unique_fd.h"
 #include "fuse/remount.h"
 #include "fuse/succession.h"
 
@@ -58,7 +59,7 @@ bool MayBeStacked(const std::string& program) {
          place.stx_dev_major == LOOP_MAJOR;
 }
 
-// Nobody answers the kernel while it loads the program.
+// The mount serves no requests during execve, so loading the program must not need the mount.
 Result<std::string> ResolveOutside(const std::string& program, const std::string& device) {
   std::error_code error;
   const std::filesystem::path real = std::filesystem::canonical(program, error);
@@ -143,7 +144,7 @@ Status Restarter::Restart(const std::string& named, const net::Socket& asker, co
       return {StatusCode::kInvalidArgument,
               argument + " is below the mount point: mount again, with another path"};
   }
-  const net::Socket own_program(open("/proc/self/exe", O_PATH | O_CLOEXEC));
+  const UniqueFd own_program(open("/proc/self/exe", O_PATH | O_CLOEXEC));
   if (!own_program) return ErrnoStatus(errno, "/proc/self/exe");
   proto::MountHandover record;
   record.set_format(kHandoverFormat);

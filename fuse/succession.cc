@@ -19,6 +19,7 @@
 #include "common/input_text.h"
 #include "common/log.h"
 #include "common/net/local_socket.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::fuse {
 namespace {
@@ -45,7 +46,7 @@ class Bequest {
   char* const* argv() const { return argv_.data(); }
 
  private:
-  net::Socket file_;
+  UniqueFd file_;
   std::vector<std::string> words_;
   std::vector<char*> argv_;
   Status status_;
@@ -90,7 +91,7 @@ std::string OwnProgram() {
 Status Rehearse(const proto::MountHandover& record) {
   const Bequest bequest(record);
   CAIRN_RETURN_IF_ERROR(bequest.status());
-  const net::Socket output(memfd_create("cairn-rehearsal", MFD_CLOEXEC));
+  const UniqueFd output(memfd_create("cairn-rehearsal", MFD_CLOEXEC));
   if (!output) return ErrnoStatus(errno, "memfd_create");
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
@@ -134,7 +135,7 @@ Result<std::optional<proto::MountHandover>> TakeInheritance(int* argc, char** ar
   --*argc;
   int fd = -1;
   (void)std::from_chars(last.begin() + kHandoverFlag.size(), last.end(), fd);
-  const net::Socket file(fd);
+  const UniqueFd file(fd);
   proto::MountHandover record;
   if (lseek(fd, 0, SEEK_SET) != 0 || !record.ParseFromFileDescriptor(fd))
     return Status(StatusCode::kInvalidArgument, "--handover is only for `cairn mount restart`: leave it out");

@@ -14,6 +14,7 @@
 #include <thread>
 
 #include "client/interrupt.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::fuse {
 namespace {
@@ -61,23 +62,18 @@ std::optional<uint64_t> ParseFinishedWrites(const std::string& text) {
 class ThreadCalls::File {
  public:
   File(pid_t thread, const char* name)
-      : thread_(thread), fd_(open(ThreadEntryPath(thread, name).c_str(), O_RDONLY | O_CLOEXEC)) {}
-  ~File() {
-    if (fd_ >= 0) close(fd_);
-  }
-  File(const File&) = delete;
-  File& operator=(const File&) = delete;
+      : thread_(thread), file_(open(ThreadEntryPath(thread, name).c_str(), O_RDONLY | O_CLOEXEC)) {}
 
   pid_t thread() const { return thread_; }
   std::string Text() const {
     std::array<char, 256> buffer{};
-    const ssize_t got = fd_ < 0 ? 0 : pread(fd_, buffer.data(), buffer.size(), 0);
+    const ssize_t got = file_ ? pread(file_.fd(), buffer.data(), buffer.size(), 0) : 0;
     return {buffer.data(), static_cast<size_t>(std::max<ssize_t>(got, 0))};
   }
 
  private:
   const pid_t thread_;
-  const int fd_;
+  const UniqueFd file_;
 };
 
 bool ProcIsOurs() {

@@ -17,7 +17,7 @@
 #include "common/config/default_cluster.h"
 #include "common/escape.h"
 #include "common/log.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 #include "common/version/version.h"
 #include "library/fork.h"
 
@@ -26,7 +26,7 @@ namespace {
 
 using Masters = std::vector<std::string>;
 
-// Of the cluster that `cairn up` started; empty if there is none.
+// The masters of the cluster that `cairn up` started; empty if there is none.
 Result<Masters> LocalMasters() {
   const std::string path = config::DefaultLocalDirectory() + "/cluster.json";
   const auto text = ReadTextFile(path);
@@ -114,9 +114,9 @@ client::Caller ThisUser() {
 
 // An event loop that gets no descriptors ends the process.
 Status CheckFreeDescriptors() {
-  std::array<net::Socket, 16> spare;
-  for (net::Socket& descriptor : spare) {
-    descriptor = net::Socket(eventfd(0, EFD_CLOEXEC));
+  std::array<UniqueFd, 16> spare;
+  for (UniqueFd& descriptor : spare) {
+    descriptor = UniqueFd(eventfd(0, EFD_CLOEXEC));
     if (descriptor) continue;
     return {StatusCode::kResourceExhausted, "too many open files for a connection; raise `ulimit -n`"};
   }

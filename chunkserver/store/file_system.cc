@@ -13,7 +13,7 @@
 #include <fstream>
 
 #include "common/log.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::chunkserver {
 
@@ -24,7 +24,7 @@ bool IsBtrfs(const std::string& directory) {
 
 std::string FileSystemId(const std::string& directory) {
   if (IsBtrfs(directory)) {  // f_fsid and st_dev differ between its subvolumes
-    const net::Socket opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    const UniqueFd opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     btrfs_ioctl_fs_info_args info{};
     if (opened && ioctl(opened.fd(), BTRFS_IOC_FS_INFO, &info) == 0) {
       std::string id = "btrfs-";
@@ -53,7 +53,7 @@ bool IsSolidState(const std::string& directory, const std::string& sysfs) {
 
 void SettleFreeSpace(const std::string& directory) {
   if (!IsBtrfs(directory)) return;
-  const net::Socket opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  const UniqueFd opened(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (opened) (void)syncfs(opened.fd());
 }
 

@@ -16,12 +16,13 @@
 #include "common/clock.h"
 #include "common/net/name_cache.h"
 #include "common/net/tls_connect.h"
+#include "common/net/unique_fd.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {
 namespace {
 
-// Only what is wrong.
+// Reports problems only.
 DoctorResults TryAddress(const std::string& address, const std::string& who) {
   const Clock& clock = *SystemClock::Get();
   const int64_t began_ns = clock.NowNanos();
@@ -53,7 +54,7 @@ void CheckKernelAndFuse(DoctorResults& results) {
   results.push_back({"kernel", tested ? CheckState::kOk : CheckState::kWarning,
                      fmt::format("Linux {}, pages of {} KiB{}", machine.release, getpagesize() >> 10,
                                  tested ? "" : "; mounts are tested from Linux 6.1")});
-  const net::Socket device(open("/dev/fuse", O_RDWR | O_CLOEXEC));
+  const UniqueFd device(open("/dev/fuse", O_RDWR | O_CLOEXEC));
   if (!device) {
     results.push_back({"fuse", CheckState::kWarning,
                        ErrnoStatus(errno, "open /dev/fuse").message() +

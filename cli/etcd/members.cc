@@ -15,6 +15,7 @@
 
 #include "cli/core/process.h"
 #include "common/input_text.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::cli {
 namespace {
@@ -40,11 +41,9 @@ Result<std::string> RunEtcdProgramInto(const std::vector<std::string>& line, con
 Result<std::string> RunEtcdProgram(const std::string& program, std::vector<std::string> arguments) {
   CAIRN_ASSIGN_OR_RETURN(const std::string path, FindEtcdProgram(program));
   arguments.insert(arguments.begin(), path);
-  const int memory = memfd_create("output", MFD_CLOEXEC);  // works with a full disk, and in a dry run
-  if (memory < 0) return ErrnoStatus(errno, "memfd_create");
-  Result<std::string> output = RunEtcdProgramInto(arguments, fmt::format("/proc/self/fd/{}", memory));
-  close(memory);
-  return output;
+  const UniqueFd memory(memfd_create("output", MFD_CLOEXEC));  // works with a full disk, and in a dry run
+  if (!memory) return ErrnoStatus(errno, "memfd_create");
+  return RunEtcdProgramInto(arguments, fmt::format("/proc/self/fd/{}", memory.fd()));
 }
 
 // etcdctl's log lines are JSON too, but have no header.

@@ -94,9 +94,9 @@ MachineChanges::MachineChanges(Options options)
 
 Status MachineChanges::Lock() {
   const std::string& path = options_.lock_file;
-  lock_ = net::Socket(open(path.c_str(), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
+  lock_ = UniqueFd(open(path.c_str(), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!lock_) return ErrnoStatus(errno, "open " + path);
-  // The next in line holds a record lock meanwhile, so a holder that lets go and returns cannot overtake it.
+  // The first waiter holds a record lock, so a process that unlocks and locks again cannot overtake it.
   struct flock next{};
   next.l_type = F_WRLCK;
   while (fcntl(lock_.fd(), F_OFD_SETLK, &next) != 0 || flock(lock_.fd(), LOCK_EX | LOCK_NB) != 0) {
@@ -350,7 +350,7 @@ Status MachineChanges::ChangeUnit(const std::string& what, std::vector<std::stri
     if (words.front() == "disable" || words.front() == "stop") (void)Systemctl({"reset-failed", unit});
     if (!words.front().ends_with("able")) return Status::Ok();
     // systemctl does not sync its links, and the state may soon say that this was done.
-    const net::Socket links(open(kLocalUnitDirectory, O_RDONLY | O_CLOEXEC));
+    const UniqueFd links(open(kLocalUnitDirectory, O_RDONLY | O_CLOEXEC));
     return links && syncfs(links.fd()) != 0 ? ErrnoStatus(errno, "sync systemd's links") : Status::Ok();
   });
 }

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 #include "common/status.h"
 #include "proto/cairn/machines.pb.h"
 
@@ -41,7 +41,7 @@ class MachineChanges {
   Status Open();
   // Sleeps before the caller looks again. At the timeout, fails with what was awaited.
   Status Pause(const std::string& awaited);
-  // The same without the lock, so the state may be another afterwards.
+  // The same, but releases the lock meanwhile, so the state may have changed afterwards.
   Status Yield(const std::string& awaited);
 
   bool dry_run() const { return options_.dry_run; }
@@ -95,7 +95,7 @@ class MachineChanges {
   const Options options_;
   const int64_t began_ms_;
   int64_t told_ms_;  // of the last step or progress
-  net::Socket lock_;
+  UniqueFd lock_;
   proto::MachineState state_;
   proto::MachineState saved_;
   std::vector<std::string> steps_;

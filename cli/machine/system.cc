@@ -49,7 +49,7 @@ Result<std::string> ReadFromStart(int fd, const std::string& path) {
 }
 
 // Takes the result of open(2).
-Result<std::optional<std::string>> ReadIfOpened(const net::Socket& file, const std::string& path) {
+Result<std::optional<std::string>> ReadIfOpened(const UniqueFd& file, const std::string& path) {
   if (!file && errno == ENOENT) return std::optional<std::string>();
   if (!file) return ErrnoStatus(errno, "open " + path);
   CAIRN_ASSIGN_OR_RETURN(std::string content, ReadFromStart(file.fd(), path));
@@ -70,7 +70,7 @@ Result<int> AwaitProgramExit(pid_t pid, int64_t timeout_ms) {
 }
 
 Result<std::string> TargetOfRootsLink(int directory, const std::filesystem::path& path) {
-  const net::Socket link(openat(directory, path.filename().c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  const UniqueFd link(openat(directory, path.filename().c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   struct stat found{};
   if (!link || fstat(link.fd(), &found) != 0) return ErrnoStatus(errno, "open " + path.string());
   if (S_ISBLK(found.st_mode) || S_ISCHR(found.st_mode)) {
@@ -91,7 +91,7 @@ Result<std::string> TargetOfRootsLink(int directory, const std::filesystem::path
 }
 
 Result<std::vector<std::string>> NamesAtDescriptor(int fd, const std::string& path) {
-  net::Socket own(openat(fd, ".", kHeldDirectoryFlags));
+  UniqueFd own(openat(fd, ".", kHeldDirectoryFlags));
   DIR* const directory = own ? fdopendir(own.fd()) : nullptr;
   if (directory == nullptr) return ErrnoStatus(errno, "list " + path);
   own.Release();
@@ -122,7 +122,7 @@ struct ForeignFileWalk {
     if (S_ISDIR(found.st_mode) && found.st_dev == device) {
       CAIRN_ASSIGN_OR_RETURN(const auto names, NamesAtDescriptor(fd, path));
       for (const std::string& name : names) {
-        const net::Socket child(openat(fd, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+        const UniqueFd child(openat(fd, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
         if (!child && errno != ENOENT) return ErrnoStatus(errno, "open " + path + "/" + name);
         if (child) CAIRN_RETURN_IF_ERROR(From(child.fd(), path + "/" + name, level + 1));
       }
@@ -156,9 +156,9 @@ Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int6
     CAIRN_ASSIGN_OR_RETURN(program, FindProgram(program));
   }
   // Files, because a pipe would stay open in a daemon that the program starts.
-  std::array<net::Socket, 3> streams;
-  for (net::Socket& stream : streams) {
-    stream = net::Socket(memfd_create("stream", MFD_CLOEXEC));
+  std::array<UniqueFd, 3> streams;
+  for (UniqueFd& stream : streams) {
+    stream = UniqueFd(memfd_create("stream", MFD_CLOEXEC));
     if (!stream) return ErrnoStatus(errno, "start " + program);
   }
   if (pwrite(streams[0].fd(), input.data(), input.size(), 0) != std::ssize(input))
@@ -168,7 +168,7 @@ Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int6
                          [](const std::string& word) { return const_cast<char*>(word.c_str()); });
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
-  for (int number = 0; const net::Socket& stream : streams)
+  for (int number = 0; const UniqueFd& stream : streams)
     posix_spawn_file_actions_adddup2(&actions, stream.fd(), number++);
   pid_t pid = 0;
   const int error = posix_spawn(&pid, program.c_str(), &actions, nullptr, words.data(), environ);
@@ -210,12 +210,12 @@ Result<identity::FileOwner> ServiceUser() {
 Result<HeldDirectory> HeldDirectory::Open(const std::string& absolute_path) {
   std::filesystem::path reached = absolute_path;
   std::deque<std::filesystem::path> rest(reached.begin(), reached.end());
-  net::Socket directory;
+  UniqueFd directory;
   for (int links = 0; !rest.empty();) {
     const std::filesystem::path name = rest.front();
     rest.pop_front();
     if (name.empty() || name == ".") continue;
-    if (net::Socket next(openat(directory.fd(), name.c_str(), kHeldDirectoryFlags)); next) {
+    if (UniqueFd next(openat(directory.fd(), name.c_str(), kHeldDirectoryFlags)); next) {
       directory = std::move(next);
       reached = name == ".." ? reached.parent_path() : reached / name;
       continue;
@@ -233,7 +233,7 @@ Result<std::vector<std::string>> HeldDirectory::Names() const { return NamesAtDe
 
 Result<std::optional<std::string>> HeldDirectory::Read(const std::string& name) const {
   const std::string file = path_ + "/" + name;
-  return ReadIfOpened(net::Socket(openat(fd(), name.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)),
+  return ReadIfOpened(UniqueFd(openat(fd(), name.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)),
                       file);
 }
 
@@ -276,7 +276,7 @@ bool PathIsWithin(const std::string& path, const std::string& directory) {
 }
 
 Result<std::optional<std::string>> ReadExactFile(const std::string& path) {
-  return ReadIfOpened(net::Socket(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)), path);
+  return ReadIfOpened(UniqueFd(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)), path);
 }
 
 Status RewriteFile(const std::string& path, const std::string& content) {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/identity/store.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 #include "common/status.h"
 
 namespace cairn::cli {
@@ -20,7 +20,7 @@ struct ProgramResult {
   std::string output;  // both without white space at the ends
   std::string errors;
 };
-// Beside this program, in PATH or in /sbin.
+// Searches this program's directory, PATH and /sbin.
 Result<std::string> FindProgram(const std::string& name);
 Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int64_t timeout_ms,
                                  const std::string& input = "");
@@ -40,17 +40,17 @@ class HeldDirectory {
   const std::string& path() const { return path_; }  // without links
   // Sorted, and without lost+found.
   Result<std::vector<std::string>> Names() const;
-  // Of a regular file that is no link.
+  // Reads a regular file, and follows no symbolic link.
   Result<std::optional<std::string>> Read(const std::string& name) const;
 
-  // Of everything in it but links, lost+found and other file systems.
+  // Applies to everything in the directory except links, lost+found and other file systems.
   Result<bool> BelongsTo(identity::FileOwner owner) const;
   Status GiveTo(identity::FileOwner owner) const;
 
  private:
-  HeldDirectory(net::Socket fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
+  HeldDirectory(UniqueFd fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
 
-  net::Socket fd_;
+  UniqueFd fd_;
   std::string path_;
 };
 

@@ -16,6 +16,7 @@
 #include "cli/core/json_text.h"
 #include "cli/files/location.h"
 #include "cli/transactions/script.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::cli {
 namespace {
@@ -63,14 +64,12 @@ Result<std::string> ReadTransactionInput(const std::string& file, size_t limit_b
   if (file == "-") return ReadAllUpTo(STDIN_FILENO, "standard input", limit_bytes);
   if (file.find('\0') != std::string::npos)
     return Status(StatusCode::kInvalidArgument, "a path contains a NUL");
-  const int fd = open(file.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return ErrnoStatus(errno, file);
-  Result<std::string> content = ReadAllUpTo(fd, file, limit_bytes);
-  close(fd);
-  return content;
+  const UniqueFd input(open(file.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!input) return ErrnoStatus(errno, file);
+  return ReadAllUpTo(input.fd(), file, limit_bytes);
 }
 
-// Such as /dev/fd/0, which would be empty once it has been read.
+// Recognizes names such as /dev/fd/0, because standard input can be read only once.
 bool NamesInputStream(const std::string& file) {
   struct stat named = {};
   struct stat input = {};
@@ -212,7 +211,7 @@ void RegisterTransactionCommands(CLI::App& app, Context& context) {
                             ->add_option("-o,--output", arguments->output,
                                          "Save the content of that version in this local file")
                             ->type_name("FILE");
-  version->add_flag("-P,--no-dereference", arguments->no_dereference, "Of a symbolic link itself")
+  version->add_flag("-P,--no-dereference", arguments->no_dereference, "Do not follow a symbolic link")
       ->excludes(output);
 }
 

@@ -15,8 +15,8 @@
 #include "common/identity/held_identity.h"
 #include "common/identity/join_client.h"
 #include "common/input_text.h"
-#include "common/net/socket.h"
 #include "common/net/tls_context.h"
+#include "common/net/unique_fd.h"
 
 namespace cairn::identity {
 namespace {
@@ -65,7 +65,7 @@ std::string AsciiHostName() {
 
 // Root copies this key within a directory of the user cairn, so a link must not make it read another file.
 Result<std::string> ReadKeyWithoutLink(const std::string& path) {
-  const net::Socket file(open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  const UniqueFd file(open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   std::array<char, 16384> buffer{};
   const ssize_t length = file ? read(file.fd(), buffer.data(), buffer.size()) : -1;
   if (length < 0) return ErrnoStatus(errno, "read " + path);
@@ -108,7 +108,7 @@ class Joiner {
   Status ClaimDirectory() {
     const std::string& path = identity_.directory;
     CAIRN_RETURN_IF_ERROR(MakeWithParents(path, 0700, &made_));
-    lock_ = net::Socket(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    lock_ = UniqueFd(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     struct stat found{};
     if (!lock_ || fstat(lock_.fd(), &found) != 0) return ErrnoStatus(errno, "open directory " + path);
     const bool ours =
@@ -223,7 +223,7 @@ class Joiner {
   Identity identity_;
   std::optional<FileOwner> owner_;
   std::vector<std::string> made_;  // directories, innermost first
-  net::Socket lock_;
+  UniqueFd lock_;
 };
 
 }  // namespace

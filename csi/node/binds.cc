@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "common/input_text.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 #include "csi/rpc/volume_id.h"
 #include "fuse/mountpoint.h"
 
@@ -20,14 +20,13 @@ namespace {
 
 struct BindSource {
   std::string path;  // in the cluster
-  net::Socket directory;
+  UniqueFd directory;
   struct stat info{};
 };
 
-// Name by name and without links, so that nothing that a pod does meanwhile can lead elsewhere.
+// Opens one path component and follows no symbolic link, so that a pod cannot redirect the lookup.
 Status Descend(const std::string& name, const std::string& device, BindSource* source) {
-  net::Socket below(
-      openat(source->directory.fd(), name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  UniqueFd below(openat(source->directory.fd(), name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   const int error = below && fstat(below.fd(), &source->info) == 0 ? 0 : errno;
   if (error == ENOENT && source->path.empty())
     return {StatusCode::kNotFound,
@@ -47,7 +46,7 @@ Result<BindSource> OpenSource(const fuse::MountInfo& mount, const std::string& i
     CAIRN_ASSIGN_OR_RETURN(claim, ParseItemId(id, kClaims));
   }
   CAIRN_ASSIGN_OR_RETURN(const auto names, ParseStaticId(claim ? claim->Path() : id));
-  BindSource source{.directory = net::Socket(open(mount.mountpoint.c_str(), O_PATH | O_CLOEXEC))};
+  BindSource source{.directory = UniqueFd(open(mount.mountpoint.c_str(), O_PATH | O_CLOEXEC))};
   for (const std::string& name : names) CAIRN_RETURN_IF_ERROR(Descend(name, mount.device, &source));
   if (claim && source.info.st_ino != claim->inode.value())
     return Status(StatusCode::kNotFound, source.path + " was replaced");
@@ -55,7 +54,7 @@ Result<BindSource> OpenSource(const fuse::MountInfo& mount, const std::string& i
   return source;
 }
 
-// Only the top: new files inherit the group, and a walk would delay every start.
+// Changes only the top directory: new files inherit the group, and a walk would delay every start.
 Status GiveToGroup(const BindSource& source, uint32_t group) {
   const std::string path = "/proc/self/fd/" + std::to_string(source.directory.fd());
   const mode_t mode = source.info.st_mode | S_ISGID | S_IRWXG;
@@ -74,7 +73,7 @@ uint64_t OptionalFlagsOf(const fuse::MountInfo& mount) {
 Status Attach(const BindSource& source, const Bind& bind) {
   if (mkdir(bind.target.c_str(), 0) != 0 && errno != EEXIST) return ErrnoStatus(errno, bind.target);
   mount_attr wanted{.attr_set = bind.flags, .propagation = MS_PRIVATE};
-  const net::Socket tree(
+  const UniqueFd tree(
       open_tree(source.directory.fd(), "", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH));
   if (tree && mount_setattr(tree.fd(), "", AT_EMPTY_PATH, &wanted, sizeof wanted) == 0 &&
       move_mount(tree.fd(), "", AT_FDCWD, bind.target.c_str(), MOVE_MOUNT_F_EMPTY_PATH) == 0)

@@ -12,7 +12,7 @@
 #include "cli/core/process.h"
 #include "common/daemon.h"
 #include "common/durable_files.h"
-#include "common/net/socket.h"
+#include "common/net/unique_fd.h"
 #include "csi/rpc/volume_id.h"
 #include "fuse/mountpoint.h"
 
@@ -23,13 +23,13 @@ namespace fs = std::filesystem;
 
 constexpr char kMountProgram[] = "bin/cairn-mount";
 
-net::Socket LockPrograms(const fs::path& directory) {
-  net::Socket lock(open(directory.c_str(), O_RDONLY | O_CLOEXEC));
+UniqueFd LockPrograms(const fs::path& directory) {
+  UniqueFd lock(open(directory.c_str(), O_RDONLY | O_CLOEXEC));
   (void)flock(lock.fd(), LOCK_EX);
   return lock;
 }
 
-// Of the content, since an image may be rebuilt with a fixed library alone.
+// The name is derived from the content, since an image may be rebuilt with a fixed library alone.
 std::string ReleaseName(const fs::path& release) {
   std::set<fs::path> files{release / kMountProgram};
   if (fs::exists(release / "lib")) files.insert(fs::directory_iterator(release / "lib"), {});
@@ -48,7 +48,7 @@ Result<std::string> Programs::InstallOwn(bool wanted) const try {
   CAIRN_ASSIGN_OR_RETURN(const fs::path binaries, cli::BinaryDirectory());
   const fs::path release = binaries.parent_path();
   const fs::path copy = directory_ / ReleaseName(release);
-  const net::Socket lock = LockPrograms(directory_);
+  const UniqueFd lock = LockPrograms(directory_);
   if (!fs::exists(copy / kMountProgram)) {
     const fs::path unfinished = directory_ / "unfinished";
     fs::remove_all(unfinished);
@@ -85,13 +85,13 @@ std::string Programs::Wanted() const {
 }
 
 void Programs::RemoveAllBut(const std::string& running) const {
-  const net::Socket lock = LockPrograms(directory_);
+  const UniqueFd lock = LockPrograms(directory_);
   std::error_code error;
   for (const fs::path& release : std::vector<fs::path>(fs::directory_iterator(directory_, error), {})) {
     if (!fs::is_directory(release, error) || release / kMountProgram == running ||
         release / kMountProgram == Wanted())
       continue;
-    fs::rename(release, directory_ / "unfinished", error);  // so that no half of it passes for a release
+    fs::rename(release, directory_ / "unfinished", error);  // a partly deleted release must not be used
     fs::remove_all(directory_ / "unfinished", error);
   }
 }

@@ -26,7 +26,7 @@ namespace {
 
 // Whatever has this name may be removed.
 std::string SeedingPath(const std::string& store) { return store + ".seeding"; }
-// The old store, whole, during the swap.
+// Holds the complete old store during the swap.
 std::string ReplacedPath(const std::string& store) { return store + ".replaced"; }
 
 bool PathExists(const std::string& path) { return access(path.c_str(), F_OK) == 0; }
@@ -51,15 +51,14 @@ Status LeaveOneStore(const std::string& store) {
 }
 
 // Keeps a second process, started by mistake, from cleaning up under a master that seeds.
-Result<int> LockDataDirectory(const std::string& store) {
+Result<UniqueFd> LockDataDirectory(const std::string& store) {
   const std::string data = std::filesystem::path(store).parent_path() / ".";
-  const int fd = open(data.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return ErrnoStatus(errno, "open " + data);
-  if (flock(fd, LOCK_EX | LOCK_NB) == 0) return fd;
+  UniqueFd lock(open(data.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!lock) return ErrnoStatus(errno, "open " + data);
+  if (flock(lock.fd(), LOCK_EX | LOCK_NB) == 0) return lock;
   const int error = errno;
-  close(fd);
   if (error != EWOULDBLOCK) return ErrnoStatus(error, "lock " + data);
-  return Status(StatusCode::kBusy, "another master is seeding " + store + ": stop it first");
+  return Status(StatusCode::kBusy, "another master is copying metadata into " + store + ": stop it first");
 }
 
 // For a store of an earlier log, the Replicator has compared the positions before it asked for a seed.
@@ -93,7 +92,7 @@ Status CheckCopyContains(const MetaReader& copy, const MetaReader& own) {
   if (contained) return Status::Ok();
   return {StatusCode::kFailedPrecondition,
           "it has changes that the running cluster lacks; choose which to keep as under \"etcd is lost\" in "
-          "docs/operations/recovery.md"};
+          "docs/operations/backups.md"};
 }
 
 }  // namespace
@@ -103,13 +102,11 @@ SeedReceiver::SeedReceiver(std::string store_directory, Uuid cluster, uint64_t l
 
 SeedReceiver::~SeedReceiver() {
   copy_.reset();
-  if (lock_fd_ < 0) return;
-  (void)RemoveSeedingPath(store_directory_);  // otherwise the next attempt or start removes it
-  close(lock_fd_);
+  if (lock_) (void)RemoveSeedingPath(store_directory_);  // otherwise the next attempt or start removes it
 }
 
 Status SeedReceiver::CreateCopy() {
-  CAIRN_ASSIGN_OR_RETURN(lock_fd_, LockDataDirectory(store_directory_));
+  CAIRN_ASSIGN_OR_RETURN(lock_, LockDataDirectory(store_directory_));
   CAIRN_RETURN_IF_ERROR(LeaveOneStore(store_directory_));
   CAIRN_ASSIGN_OR_RETURN(copy_,
                          OpenRocksdbStore({.directory = SeedingPath(store_directory_), .cluster = cluster_}));
@@ -118,15 +115,15 @@ Status SeedReceiver::CreateCopy() {
 
 Result<SeedPage> SeedReceiver::Unpack(std::string_view piece) {
   uint32_t expected = 0;
-  if (ended_) return Status(StatusCode::kMalformed, "the seed continues after its last piece");
+  if (ended_) return Status(StatusCode::kMalformed, "the metadata copy continues after its last piece");
   if (piece.size() < sizeof(expected))
-    return Status(StatusCode::kMalformed, "a piece of the seed has no checksum");
+    return Status(StatusCode::kMalformed, "a piece of the metadata copy has no checksum");
   const auto page = std::as_bytes(std::span(piece)).first(piece.size() - sizeof(expected));
   std::memcpy(&expected, piece.data() + page.size(), sizeof(expected));
   checksum_ = ExtendCrc32c(checksum_, page);
   if (checksum_ != expected) {
     return Status(StatusCode::kCorrupt,
-                  fmt::format("the seed fails its checksum after {} bytes", received_bytes_));
+                  fmt::format("the metadata copy fails its checksum after {} bytes", received_bytes_));
   }
   return DecodeSeedPage(page);
 }
@@ -134,7 +131,7 @@ Result<SeedPage> SeedReceiver::Unpack(std::string_view piece) {
 Status SeedReceiver::Add(std::string_view piece) {
   CAIRN_ASSIGN_OR_RETURN(SeedPage page, Unpack(piece));
   if (page.cluster != cluster_) {
-    return {StatusCode::kWrongCluster, fmt::format("the seed comes from cluster {}, not from {}",
+    return {StatusCode::kWrongCluster, fmt::format("the metadata copy comes from cluster {}, not from {}",
                                                    page.cluster.ToString(), cluster_.ToString())};
   }
   if (copy_ == nullptr) CAIRN_RETURN_IF_ERROR(CreateCopy());
@@ -145,21 +142,22 @@ Status SeedReceiver::Add(std::string_view piece) {
             "the cluster has feature level " + *level + ": upgrade this master"};
   CAIRN_RETURN_IF_ERROR(copy_->Commit(&txn));
   received_bytes_ += piece.size();
-  received_records_ += page.records.size();
   ended_ = page.last;
   return Status::Ok();
 }
 
 Status SeedReceiver::Finish(const MetaStore* own) {
   if (!ended_)
-    return {StatusCode::kUnavailable, fmt::format("the seed broke off after {} bytes", received_bytes_)};
+    return {StatusCode::kUnavailable,
+            fmt::format("the metadata copy broke off after {} bytes", received_bytes_)};
   CAIRN_ASSIGN_OR_RETURN(const proto::LogPosition position, ReadLogPosition(*copy_->Latest()));
   if (position.log_id() != log_id_)
-    return {StatusCode::kUnavailable, "the seed comes from a master that does not follow the current log"};
+    return {StatusCode::kUnavailable,
+            "the metadata copy comes from a master that does not follow the current log"};
   if (own != nullptr) {
     Status status = CheckReplaceable(*own, cluster_, position);
     if (status.ok()) status = CheckCopyContains(*copy_->Latest(), *own->Snapshot());
-    if (!status.ok()) return status.WithContext("seeding does not replace " + store_directory_);
+    if (!status.ok()) return status.WithContext("a metadata copy does not replace " + store_directory_);
   }
   CAIRN_RETURN_IF_ERROR(copy_->SyncLog());
   copy_->Settle();
@@ -177,17 +175,15 @@ Status SeedReceiver::Install() {
   if (PathExists(store_directory_)) status = RenameDurably(store_directory_, ReplacedPath(store_directory_));
   if (status.ok()) status = RenameDurably(SeedingPath(store_directory_), store_directory_);
   CAIRN_RETURN_IF_ERROR(LeaveOneStore(store_directory_));
-  close(std::exchange(lock_fd_, -1));
+  lock_.Close();
   return status;
 }
 
 Status CleanUpSeeding(const std::string& store_directory) {
   if (!PathExists(SeedingPath(store_directory)) && !PathExists(ReplacedPath(store_directory)))
     return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const int fd, LockDataDirectory(store_directory));
-  Status status = LeaveOneStore(store_directory);
-  close(fd);
-  return status;
+  CAIRN_ASSIGN_OR_RETURN(const UniqueFd lock, LockDataDirectory(store_directory));
+  return LeaveOneStore(store_directory);
 }
 
 }  // namespace cairn::master

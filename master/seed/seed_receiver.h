@@ -5,7 +5,7 @@
 //   receiver.Finish(own_store);     // the copy is whole, on disk, and loses nothing
 //   close own_store; receiver.Install(); open the store again, also after an error
 //
-// Until Install the own store is untouched, and a crash at any moment leaves one whole store. After an
+// Until Install the old store is untouched, and a crash at any moment leaves one whole store. After an
 // error, start again with a new receiver.
 //
 // Thread-safety: one thread at a time.
@@ -16,6 +16,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/net/unique_fd.h"
 #include "common/status.h"
 #include "master/seed/seed_page.h"
 #include "master/store/meta_store.h"
@@ -27,17 +28,14 @@ class SeedReceiver {
   // `cluster` and `log_id` are those of the head in etcd.
   SeedReceiver(std::string store_directory, Uuid cluster, uint64_t log_id);
   ~SeedReceiver();  // removes an unfinished copy
-  SeedReceiver(const SeedReceiver&) = delete;
-  SeedReceiver& operator=(const SeedReceiver&) = delete;
 
   Status Add(std::string_view piece);
   // `own` may be null. kWrongCluster or kFailedPrecondition: the copy must not replace it.
   Status Finish(const MetaStore* own);
-  // Preconditions: Finish succeeded, and the own store is closed.
+  // Preconditions: Finish succeeded, and the old store is closed.
   Status Install();
 
   uint64_t received_bytes() const { return received_bytes_; }
-  uint64_t received_records() const { return received_records_; }
 
  private:
   Result<SeedPage> Unpack(std::string_view piece);
@@ -46,11 +44,10 @@ class SeedReceiver {
   const std::string store_directory_;
   const Uuid cluster_;
   const uint64_t log_id_;
-  int lock_fd_ = -1;
+  UniqueFd lock_;
   std::unique_ptr<MetaStore> copy_;
   uint32_t checksum_ = 0;
   uint64_t received_bytes_ = 0;
-  uint64_t received_records_ = 0;
   bool ended_ = false;
   bool finished_ = false;
 };

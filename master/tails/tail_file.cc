@@ -22,20 +22,17 @@ struct alignas(TailDisk::kBlockBytes) AlignedTailBlock {
 
 }  // namespace
 
-TailFile::~TailFile() {
-  if (fd_ >= 0) close(fd_);
-}
-
 Status TailFile::Failure(const char* action) const {
   const int error = errno;
   return ErrnoStatus(error, action + (" " + path_.string()));
 }
 
 Status TailFile::Open(int flags) {
-  if (fd_ >= 0) close(fd_);
-  fd_ = OutlastShortage([&] { return open(path_.c_str(), flags | O_RDWR | O_CLOEXEC | O_NOFOLLOW, 0600); });
-  if (fd_ < 0) return Failure("open");
-  (void)fcntl(fd_, F_SETFL, O_DIRECT);  // where the file system has it
+  file_.Close();
+  file_ = UniqueFd(
+      OutlastShortage([&] { return open(path_.c_str(), flags | O_RDWR | O_CLOEXEC | O_NOFOLLOW, 0600); }));
+  if (!file_) return Failure("open");
+  (void)fcntl(file_.fd(), F_SETFL, O_DIRECT);  // where the file system has it
   return Status::Ok();
 }
 
@@ -44,7 +41,7 @@ Result<std::string> TailFile::ReadAll() {
   CAIRN_RETURN_IF_ERROR(Open(0));
   std::vector<AlignedTailBlock> blocks(Witness::kBlocks);
   const ssize_t got =
-      OutlastShortage([&] { return pread(fd_, blocks.data(), blocks.size() * kBlockBytes, 0); });
+      OutlastShortage([&] { return pread(file_.fd(), blocks.data(), blocks.size() * kBlockBytes, 0); });
   if (got < 0) return Failure("read");
   return std::string(reinterpret_cast<const char*>(blocks.data()), static_cast<size_t>(got));
 }
@@ -52,10 +49,10 @@ Result<std::string> TailFile::ReadAll() {
 Status TailFile::Format(std::string_view bytes) {
   CAIRN_RETURN_IF_ERROR(Open(O_CREAT | O_TRUNC));
   if (Status written = Write(0, bytes); !written.ok()) {
-    (void)!ftruncate(fd_, 0);  // the store needs the space more
+    (void)!ftruncate(file_.fd(), 0);  // the store needs the space more
     return written;
   }
-  return fsync(fd_) == 0 ? SyncDirectory(path_.parent_path()) : Failure("sync");
+  return fsync(file_.fd()) == 0 ? SyncDirectory(path_.parent_path()) : Failure("sync");
 }
 
 Status TailFile::Write(uint64_t offset, std::string_view bytes) {
@@ -63,13 +60,13 @@ Status TailFile::Write(uint64_t offset, std::string_view bytes) {
   std::memcpy(blocks.data(), bytes.data(), bytes.size());
   errno = ENOSPC;  // for a short write
   return OutlastShortage([&] {
-           return pwrite(fd_, blocks.data(), bytes.size(), static_cast<off_t>(offset));
+           return pwrite(file_.fd(), blocks.data(), bytes.size(), static_cast<off_t>(offset));
          }) == std::ssize(bytes)
              ? Status::Ok()
              : Failure("write");
 }
 
-Status TailFile::Sync() { return fdatasync(fd_) == 0 ? Status::Ok() : Failure("sync"); }
+Status TailFile::Sync() { return fdatasync(file_.fd()) == 0 ? Status::Ok() : Failure("sync"); }
 
 uint64_t TailFile::Id() {
   struct statx facts{};

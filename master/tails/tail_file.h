@@ -1,4 +1,4 @@
-// A master's tail on its disk. It is written in place and past the page cache, so a sync changes no metadata
+// A master's tail on its disk. It is written in place with direct I/O, so a sync changes no metadata
 // of the file system.
 //
 // Thread-safety: as TailDisk.
@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/net/unique_fd.h"
 #include "master/replication/tail_ports.h"
 
 namespace cairn::master {
@@ -17,12 +18,9 @@ class TailFile final : public TailDisk {
  public:
   static constexpr const char* kName = "tail";
 
-  // It lies beside the store, which seeding replaces.
+  // The file is outside the store's directory, because seeding replaces that.
   explicit TailFile(const std::filesystem::path& store_directory)
       : path_(store_directory.parent_path() / kName) {}
-  ~TailFile() override;
-  TailFile(const TailFile&) = delete;
-  TailFile& operator=(const TailFile&) = delete;
 
   Result<std::string> ReadAll() override;
   Status Format(std::string_view bytes) override;
@@ -35,7 +33,7 @@ class TailFile final : public TailDisk {
   Status Failure(const char* action) const;
 
   const std::filesystem::path path_;
-  int fd_ = -1;
+  UniqueFd file_;
 };
 
 }  // namespace cairn::master
