@@ -35,6 +35,8 @@ Lock ToLock(InodeId inode, const LockRequest& request) {
           .open_description = request.open_description};
 }
 
+bool SameOwnerAndFile(const Lock& a, const Lock& b) { return a.inode == b.inode && a.space == b.space && a.owner == b.owner; }
+
 Status WouldBlock() {
   return {StatusCode::kWouldBlock, "the range is locked by another process of this mount"};
 }
@@ -94,10 +96,37 @@ void LockClient::Run(uint64_t ticket) {
         // Flock belongs to the handle alone, but is remembered as well: a lost one costs the handle.
         files_[asked.inode].handles_of[asked.owner.owner].insert(handle);
       }
-      if (!DecideHere(op, &finished)) Ask(op, false);
+      if (asked.type != LockType::kUnlock && FollowsAbandoned(asked)) {
+        op->second.state = State::kDeferred;
+        op->second.since = steady_clock::now();
+        deferred_.insert(ticket);
+      } else if (!DecideHere(op, &finished)) {
+        Ask(op, false);
+      }
     }
   }
   Finish(std::move(finished));
+}
+
+bool LockClient::FollowsAbandoned(const Lock& lock) const {
+  return std::ranges::any_of(ops_, [&lock](const auto& entry) {
+    const Op& op = entry.second;
+    return !op.done && (op.state == State::kAsking || op.state == State::kWaiting) && op.lock.type != LockType::kUnlock &&
+           SameOwnerAndFile(op.lock, lock);
+  });
+}
+
+void LockClient::RunDeferred(Finished* finished) {
+  for (const uint64_t ticket : std::exchange(deferred_, {})) {
+    const auto op = ops_.find(ticket);
+    if (FollowsAbandoned(op->second.lock)) {
+      deferred_.insert(ticket);
+    } else if (!op->second.done || lost_handles_.contains(static_cast<uint64_t>(op->second.handle))) {
+      Finish(op, LostHandle(), finished);
+    } else if (!DecideHere(op, finished)) {
+      Ask(op, true);
+    }
+  }
 }
 
 bool LockClient::DecideHere(Ops::iterator op, Finished* finished) {
@@ -228,11 +257,17 @@ void LockClient::Granted(Ops::iterator op, Finished* finished) {
     return;
   }
   // Nobody waits for it any more. What the owner had there before cannot be told apart from it: then the lock
-  // stays until the owner closes the file. (A flock conversion had given up the old one.)
-  const bool had_some = lock.space == LockSpace::kRecord && table_.HoldsOverlapping(lock);
+  // stays until the owner closes the file. (A flock upgrade had given up the old one.) Nor may an unlock follow
+  // a request that another thread of the owner has sent.
+  const bool had_some = lock.space == LockSpace::kRecord ? table_.HoldsOverlapping(lock) : table_.Covers(lock);
+  const bool wanted = std::ranges::any_of(ops_, [&lock](const auto& entry) {
+    const Op& other = entry.second;
+    return other.done && (other.state == State::kAsking || other.state == State::kWaiting) && other.lock.type != LockType::kUnlock &&
+           SameOwnerAndFile(other.lock, lock) && other.lock.start <= lock.end && lock.start <= other.lock.end;
+  });
   table_.Assign(lock);
   Finish(op, Status::Ok(), finished);
-  if (had_some) return;
+  if (had_some || wanted) return;
   const uint64_t ticket = next_ticket_++;
   Lock unlock = lock;
   unlock.type = LockType::kUnlock;
@@ -280,6 +315,7 @@ void LockClient::OnReply(const proto::Request& request, const proto::Reply& repl
         }
       }
     }
+    RunDeferred(&finished);
   }
   Finish(std::move(finished));
 }
@@ -340,6 +376,7 @@ void LockClient::OnDecided(const proto::LockDecided& decided) {
     } else {
       Finish(op, status, &finished);
     }
+    RunDeferred(&finished);
   }
   Finish(std::move(finished));
 }
@@ -463,7 +500,7 @@ void LockClient::Expire() {
     std::lock_guard lock(mu_);
     const SteadyTime before = steady_clock::now() - milliseconds(request_timeout_ms_);
     for (auto& [ticket, op] : ops_) {
-      if (op.state != State::kAsking || !op.done || op.since > before) continue;
+      if ((op.state != State::kAsking && op.state != State::kDeferred) || !op.done || op.since > before) continue;
       op.cancel = true;
       // Its caller goes on as the only holder, and the master may let readers in at any moment.
       if (op.MayHaveDowngraded()) LoseExclusive(op.lock);

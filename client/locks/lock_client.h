@@ -13,7 +13,8 @@
 // back first: waits are all at the master, so it sees every deadlock.
 //
 // Whoever gave up (a killed process, a time limit) leaves its request here until the outcome is known: a wait
-// is cancelled, and a lock that was granted all the same is given back.
+// is cancelled, and a lock that was granted all the same is given back. Its owner's next requests for a lock on
+// that file are deferred until then, or the late outcome would change what they were granted.
 //
 // When the session is lost, or a lock is revoked or broken, the handles through which its owner locked the
 // file are lost: `lose_handle` is called, the file's data may be somebody else's by now.
@@ -96,7 +97,7 @@ class LockClient {
 
  private:
   using SteadyTime = std::chrono::steady_clock::time_point;
-  enum class State : uint8_t { kNew, kAsking, kWaiting, kHeldBack };
+  enum class State : uint8_t { kNew, kAsking, kWaiting, kHeldBack, kDeferred };
   struct Op {
     locks::Lock lock;
     bool wait = false;
@@ -131,6 +132,8 @@ class LockClient {
   // The lock in the way belongs to an open file that is being closed: true, the request is tried again soon.
   bool HoldBack(Ops::iterator op);
   void TryAgain(Ops::iterator op, bool reader, Finished* finished);
+  bool FollowsAbandoned(const locks::Lock& lock) const;
+  void RunDeferred(Finished* finished);
   void Ask(Ops::iterator op, bool reader);
   void SendCancel(uint64_t ticket, Op& op, bool reader);
   void Granted(Ops::iterator op, Finished* finished);
@@ -174,6 +177,7 @@ class LockClient {
   std::set<uint64_t> lost_handles_;
   std::map<uint64_t, SteadyTime> closing_;  // handles with locks that somebody has just closed
   size_t held_back_ = 0;
+  std::set<uint64_t> deferred_;  // tickets
 };
 
 }  // namespace cairn::client

@@ -187,6 +187,7 @@ void LockClient::OnSessionLost() {
         Ask(op, true);
       }
     }
+    RunDeferred(&finished);
   }
   Finish(std::move(finished));
 }

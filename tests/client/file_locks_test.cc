@@ -219,6 +219,50 @@ TEST_F(FileLocksTest, AnExclusiveLockThatCannotBeTakenBackIsLost) {
   EXPECT_EQ(ClaimsAfterRestart(), "[w 0-4][r 5-9]") << "as the master has them, until the file is closed";
 }
 
+class AbandonedLocksTest : public FileLocksTest {
+ protected:
+  void SetUp() override {
+    FileLocksTest::SetUp();
+    master.ContendLocks();
+    request.handle = first;
+  }
+  uint64_t BeginUnanswered(LockDone done = [](const Status&) {}) {
+    master.Hold(Op::kLock);
+    const uint64_t ticket = client->BeginLock(request, std::move(done));
+    client->RunLock(ticket);
+    EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() > 0; }));
+    return ticket;
+  }
+
+  LockRequest request{.flock = true, .kind = LockKind::kExclusive, .owner = 1, .end = 9};
+  Outcome retry;
+};
+
+TEST_F(AbandonedLocksTest, ALateGrantDoesNotUnlockTheRetry) {
+  client->CancelLock(BeginUnanswered(), Cancelling::kGiveUp);
+  BeginUnanswered(retry.Done());
+  master.ReleaseHeld();
+  ASSERT_EQ(retry.Wait(), StatusCode::kOk);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-9]");
+}
+
+TEST_F(AbandonedLocksTest, ALateGrantDoesNotUnlockAnotherUserOfTheDescriptor) {
+  const uint64_t ticket = BeginUnanswered();
+  BeginUnanswered(retry.Done());
+  client->CancelLock(ticket, Cancelling::kGiveUp);
+  master.ReleaseHeld();
+  ASSERT_EQ(retry.Wait(), StatusCode::kOk);
+  EXPECT_EQ(ClaimsAfterRestart(), "[w 0-9]");
+}
+
+TEST_F(AbandonedLocksTest, ALateGrantDoesNotUnlockWhatWasHeldBefore) {
+  ASSERT_EQ(Lock(request), StatusCode::kOk);
+  client->CancelLock(BeginUnanswered(), Cancelling::kGiveUp);
+  master.ReleaseHeld();
+  ASSERT_EQ(Lock({.handle = second, .owner = 2, .end = 0}), StatusCode::kOk);
+  EXPECT_EQ(ClaimsAfterRestart(), "[r 0-0][w 0-9]");
+}
+
 class ImpatientFileLocksTest : public FileLocksTest {
  protected:
   ImpatientFileLocksTest() {
