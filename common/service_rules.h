@@ -70,6 +70,18 @@ enum class ServiceRule : uint8_t {
   kTransactionRecalls,      // a transaction recalls the leases on what it compares or changes (transaction_op.cc)
   kCreditIsCounted,         // quota credit that one writer holds is not granted to another (credit_table.cc)
   kRollBackIsTold,          // a sync fails if a power cut took earlier writes from every replica (loss_detector.cc)
+  // File locks.
+  kLocksAreReclaimed,     // a new master enters the locks that sessions bring back (file_locks.cc)
+  kContestedLockIsLost,   // but not those that others asked for while their session had lapsed (file_locks.cc)
+  kLostLockIsTold,        // a returning client hears which locks are gone (file_locks.cc)
+  kLockWaiterIsTold,      // a waiter hears when the lock is granted (file_locks.cc)
+  // The change feed.
+  kFeedIsDurable,  // a watcher sees no change that a power cut could take back (feed_op.cc)
+  kFeedGapIsTold,  // a cursor is refused if changes after it are gone (watch_ops.cc)
+  // Moves between directories.
+  kMoveRecallsBoth,   // a rename recalls the leases on its target directory too (mutation_op.cc)
+  kMoveFitsQuota,     // a tree enters a quota only if it fits (mutation_op.cc)
+  kTotalsAreCurrent,  // totals include the changes that have yet to be passed up the tree (usage_op.cc)
   // Power cuts.
   kRenameSyncsSource,   // a file is on disk before it replaces another (rename_sync.cc)
   kLostEndIsCut,        // writers say what they appended, so that a rollback can cut it off (commit_tracker.cc)

@@ -29,6 +29,7 @@ Progress FeedOp::Try() {
     if (!outcome->has_value()) return Progress::kWaiting;
     held_reply_.emplace().set_feed((*outcome)->SerializeAsString());
     held_until_index_ = pipeline.has_uncommitted() ? pipeline.NextIndex() : pipeline.committed_index();
+    if (!rules().Hold(ServiceRule::kFeedIsDurable)) held_until_index_ = 0;
     if (pipeline.durable_index() < held_until_index_)
       pipeline.WhenDurable(held_until_index_, deps_.scheduler.Waker(id));
   }

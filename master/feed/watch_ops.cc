@@ -30,6 +30,8 @@ FeedOp::Outcome ReadFeedOp::Run() {
   CAIRN_ASSIGN_OR_RETURN(const proto::FeedRecord feed, FindWatchedFeed());
   FeedView view(call_.path(), request_.credentials());
   if (call_.as_recorded()) view.ShowRenamesAsRecorded();
+  if (!rules().Hold(ServiceRule::kFeedGapIsTold) && !FindFeedCursor(deps_.meta, feed, since_).ok())
+    since_ = "oldest";
   CAIRN_ASSIGN_OR_RETURN(proto::FeedReply page, view.ReadPage(deps_.meta, feed, since_));
   if (!page.changes().empty() || page.more() || deps_.time.now() >= deadline_ns_) {
     page.set_silent_sessions(deps_.sessions.courtesy_count() > 0);

@@ -190,6 +190,9 @@ bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
   std::erase_if(impeded_, [&touched](const auto& entry) { return !Contains(touched, entry.first); });  // it leads to another file now
   for (InodeId inode : touched) {
     if (!inode) continue;
+    if (!rules().Hold(ServiceRule::kMoveRecallsBoth) && inode.value() == request_.rename().new_parent() &&
+        inode.value() != request_.rename().parent())
+      continue;
     const bool deleting = Contains(effects.last_name_gone, inode);
     if (deps_.broker.OthersAtMost(inode, session, LeaseMode::kNone, deleting, id)) continue;
     free = false;
@@ -327,7 +330,7 @@ Progress MutationOp::Try() {
   for (const auto& [directory, before] : preview.effects.policies_changed) {
     if (const Status fits = CheckColdChange(before, preview.reply.policy(), deps_.servers); !fits.ok()) return Fail(fits);
   }
-  if (Status failure; !quota_.Admit(&failure)) {
+  if (Status failure; (rules().Hold(ServiceRule::kMoveFitsQuota) || !request_.has_rename()) && !quota_.Admit(&failure)) {
     if (failure.ok()) return Progress::kWaiting;
     Abandon();
     return Fail(failure);

@@ -49,7 +49,8 @@ Progress UsageRequestOp::Try() {
   const Status listable = CheckMode(directory->record, request_.credentials(), kMayRead | kMayExecute);
   if (listable.code() == StatusCode::kNeedGroups) return Fail(listable);
 
-  deps_.pipeline.Write([](MetaTxn* txn) { UsageLedger(txn).PassAllUp(); });
+  if (rules().Hold(ServiceRule::kTotalsAreCurrent))
+    deps_.pipeline.Write([](MetaTxn* txn) { UsageLedger(txn).PassAllUp(); });
   const Usage total = LoadTotals(deps_.meta, inode).total;
   const Usage own = LoadCharge(deps_.meta, inode).value_or(InodeCharge()).usage;
   const bool visible = !state->counting() && listable.ok() && MaySee(total - own);

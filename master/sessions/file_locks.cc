@@ -170,6 +170,7 @@ void FileLocks::ContestForWaiters() {
 }
 
 void FileLocks::Tell(const std::vector<LockDecision>& decided) {
+  if (!deps_.options.rules.Hold(ServiceRule::kLockWaiterIsTold)) return;
   for (const LockDecision& decision : decided) {
     const Status status =
         decision.outcome == LockOutcome::kGranted
@@ -269,9 +270,11 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
     }
     // Its holder decides them, or is just giving that back with them: the message may be sent again behind this one.
     if (DecidedBy(lock.inode) == session) continue;
+    if (after_restart && !deps_.options.rules.Hold(ServiceRule::kLocksAreReclaimed)) continue;
     bool kept = false;
     if (after_restart || (!revoked.empty() && revoked.mapped().contains(lock.inode))) {
-      const bool contested = lapsed && (DecidedBy(lock.inode) || deps_.contests.Contested(lock, claimant.unconfirmed_since));
+      const bool contested = lapsed && deps_.options.rules.Hold(ServiceRule::kContestedLockIsLost) &&
+                             (DecidedBy(lock.inode) || deps_.contests.Contested(lock, claimant.unconfirmed_since));
       std::vector<LockDecision> decided;
       kept = !contested && !(with_broken.contains(claim.inode()) && broken.Contains(claim)) &&
              exists(lock.inode) && table_.Set(lock, &decided) == LockOutcome::kGranted;
@@ -279,7 +282,7 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
     } else {
       kept = table_.Covers(lock);
     }
-    if (!kept) *reply->add_lost_locks() = claim;
+    if (!kept && deps_.options.rules.Hold(ServiceRule::kLostLockIsTold)) *reply->add_lost_locks() = claim;
   }
 }
 

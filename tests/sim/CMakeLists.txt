@@ -22,7 +22,7 @@ cairn_library(cairn_sim_workloads
   DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/adoption_drill.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
-          service/cluster.cc service/cold_seasons.cc service/cold_watch.cc
+          service/cluster.cc service/cold_seasons.cc service/cold_watch.cc service/feed_user.cc service/lock_user.cc service/move_user.cc
           service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
           service/late_sync_drill.cc service/late_writer_drill.cc service/master_node.cc service/master_watch.cc service/own_process.cc service/power_cut_drill.cc service/read_only_drill.cc service/relay_drill.cc service/times_drill.cc service/data_set_drill.cc service/replicated_master.cc
@@ -33,11 +33,15 @@ target_link_options(cairn_service_sim INTERFACE -Wl,--wrap=ec_encode_data)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
 cairn_test(service_sim_test SOURCES fiber_executor_test.cc file_history_test.cc service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
+if(NOT CAIRN_SANITIZE)
+  target_link_libraries(sim_test PRIVATE PkgConfig::tcmalloc)
+  target_link_libraries(service_sim_test PRIVATE PkgConfig::tcmalloc)
+endif()
 cairn_add_test(sim_command_test
   COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest $<TARGET_FILE:cairn-sim> ${CMAKE_CURRENT_SOURCE_DIR}/test_command.py)
 # The list of canaries as a person sees it, and some of the soak.
 add_test(NAME sim_list_test COMMAND cairn-sim --list)
 set_tests_properties(sim_list_test PROPERTIES PASS_REGULAR_EXPRESSION "delete_at_quorum")
 add_test(NAME sim_soak_test COMMAND cairn-sim --days 12 --from 100000)
-add_test(NAME service_sim_soak_test COMMAND cairn-sim --service --focus 12 --seeds 1000 --from 100000)
+add_test(NAME service_sim_soak_test COMMAND cairn-sim --service --focus all --seeds 1000 --from 100000)
 set_tests_properties(sim_soak_test service_sim_soak_test PROPERTIES TIMEOUT 1800 LABELS long PASS_REGULAR_EXPRESSION "every promise kept")

@@ -44,6 +44,8 @@ struct SimulationOptions {
   std::string broken;  // rule
   bool intact = false;  // only the faults and features of that canary
   cairn::sim::service::Focus focus = cairn::sim::service::Focus::kAny;
+  bool all_foci = false;
+  uint64_t jobs = std::max(1u, std::thread::hardware_concurrency());
   int64_t away_ms = 0;
   std::optional<cairn::sim::service::Mix> mix;
   bool keep_going = false;  // past broken promises, each of which is printed
@@ -59,6 +61,7 @@ SimulationResult Simulate(const SimulationOptions& options) {
   for (const auto& canary : cairn::sim::service::ServiceCanaries()) {
     if (options.broken == canary.name) service = canary.options;
   }
+  if (options.all_foci) service.focus = cairn::sim::service::FocusOfSeed(options.seed);
   if (options.intact) service = WithAllRules(service);
   service.seed = options.seed;
   service.trace = options.trace;
@@ -80,8 +83,9 @@ int Usage() {
   fmt::print(R"(usage: cairn-sim [--service] [OPTION ...]
   --service            simulate the whole service instead of single chunks
   --seed S             one run, with its trace
-  --seeds N, --days D  N runs, or enough for D simulated days, on every core; stops at a broken promise
+  --seeds N, --days D  N runs, or enough for D simulated days; stops at a broken promise
   --from S             the first seed of that range (default 1)
+  --jobs N             processes for that range (default: one per core)
   --keep-going         print every failing seed of the range
   --canary RULE        break one rule, and find a seed that notices
   --canaries, --list   do that for every rule, or list the rules
@@ -89,10 +93,30 @@ int Usage() {
   --log LEVEL          debug adds the masters' messages to a trace
 With --service:
   --with LIST          none, or some of {}
-  --focus N            concentrate the faults, 0 to {}; see docs/development/simulator.md
+  --focus N            concentrate the faults, 0 to {} (below); with `all`, each seed chooses one
   --away-days D        a chunkserver returns after D days
 Exit status: 1 for a broken promise, 2 for bad usage. A search for a canary (without --seed
 or --keep-going) instead gives 1 if it is not caught, or if a seed fails with all rules intact.
+Foci:
+   0 general faults only                     19 several masters, one drill per seed
+   1 master power loss                       20 as 12, with snapshots
+   2 partitions                              21 appending clients freeze inside calls
+   3 hung clients                            22 stalled relays and connections; no write may fail
+   4 one kind, chosen by the seed (default)  23 no faults; no call may fail
+   5 rejoining replicas                      24 writes that are applied but not confirmed
+   6 full and slow disks                     25 a restore after snapshots rotated; no write may be lost
+   7 sessions that end before a power loss   26 connections close only at the master
+   8 a writer and the master die together    27 as 24, while records are trimmed
+   9 lost answers to recalls                 28 two volumes, a missing client, a tiny lease budget
+  10 drains and policy changes               29 faults in cooling and warming, a wrong encoder
+  11 a server loses unsynced writes          30 a write whose lease the master has forgotten
+  12 all kinds together                      31 a power cut between a write and its sync
+  13 writers die between truncations         32 power cuts under programs that do not sync
+  14 destroyed servers                       33 a writer with a wrong clock dies
+  15 permanently full disks                  34 disks turn read-only, and work again
+  16 rolled-back and cloned masters          35 a server crashes while it adopts a disk
+  17 lapsed sessions and master restarts     36 a data set beyond the lease limit
+  18 several masters and their faults
 )",
              fmt::join(cairn::sim::service::kIngredientNames, ","), static_cast<int>(cairn::sim::service::kLastFocus));
   return 0;
@@ -102,17 +126,18 @@ void PrintReplay(const SimulationOptions& options, uint64_t seed) {
   std::string command = options.service ? "cairn-sim --service" : "cairn-sim";
   if (!options.broken.empty()) command += " --canary " + options.broken + (options.intact ? " --intact" : "");
   if (options.focus != SimulationOptions().focus) command += fmt::format(" --focus {}", static_cast<int>(options.focus));
+  if (options.all_foci) command += " --focus all";
   if (options.mix) command += " --with " + cairn::sim::service::MixName(*options.mix);
   if (options.away_ms != 0) command += fmt::format(" --away-days {}", static_cast<double>(options.away_ms) / kDayMs);
   fmt::print("replay with: {} --seed {}\n", command, seed);
 }
 
-void ShowProgress(uint64_t seed) {
+void ShowProgress(uint64_t seed, uint64_t from) {
   static auto shown = std::chrono::steady_clock::now();
   const auto now = std::chrono::steady_clock::now();
   if (now - shown < std::chrono::seconds(15)) return;
   shown = now;
-  fmt::print(stderr, "running seed {}\n", seed);
+  fmt::print(stderr, "running seed {}, after about {} others\n", seed, seed - from);
 }
 
 std::optional<cairn::sim::service::Mix> ParseMix(const std::string& list) {
@@ -147,10 +172,8 @@ struct Totals {
   uint64_t events = 0;
   uint64_t operations = 0;
   uint64_t seeds = 0;
-  uint64_t failures = 0;
   int64_t virtual_ms = 0;
-  uint64_t failed_seed = 0;  // not 0: the first of them that broke a promise
-  std::string failure;
+  std::map<uint64_t, std::string> failures;  // by seed
 };
 
 // Every `jobs`th seed: `count` altogether, or as many as make `days`. *running: the seed at work. `failed`: a seed at which all jobs end, or 0.
@@ -160,7 +183,7 @@ Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double
   for (uint64_t i = job; days > 0 ? static_cast<double>(totals.virtual_ms) < days * kDayMs / static_cast<double>(jobs) : i < count; i += jobs) {
     if (failed != 0 && from + i > failed) break;
     *running = options.seed = from + i;
-    if (job == 0) ShowProgress(options.seed);
+    if (job == 0) ShowProgress(options.seed, from);
     const SimulationResult result = Simulate(options);
     for (const auto& [mark, times] : result.marks) totals.marks[mark] += times;
     for (const auto& [kind, times] : result.faults) totals.faults[kind] += times;
@@ -169,14 +192,12 @@ Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double
     totals.virtual_ms += result.virtual_ms;
     ++totals.seeds;
     if (result.failure.empty()) continue;
-    ++totals.failures;
-    totals.failed_seed = options.seed;
-    totals.failure = "after " + std::to_string(result.virtual_ms) + " virtual ms: " + result.failure;
+    totals.failures[options.seed] = "after " + std::to_string(result.virtual_ms) + " virtual ms: " + result.failure;
     if (!options.keep_going) {
       failed = options.seed;
       break;
     }
-    std::fprintf(stderr, "seed %" PRIu64 " %s\n", options.seed, totals.failure.c_str());
+    std::fprintf(stderr, "seed %" PRIu64 " %s\n", options.seed, totals.failures[options.seed].c_str());
   }
   return totals;
 }
@@ -187,11 +208,9 @@ void Write(const Totals& totals, std::FILE* out) {
   for (const auto& [kind, times] : totals.faults) std::fprintf(out, "fault %" PRIu64 " %s\n", times, kind.c_str());
   std::fprintf(out, "events %" PRIu64 " \noperations %" PRIu64 " \nseeds %" PRIu64 " \nvirtual_ms %" PRId64 " \n", totals.events,
                totals.operations, totals.seeds, totals.virtual_ms);
-  if (totals.failed_seed != 0) {
-    fmt::print(out, "failures {} \n", totals.failures);
-    std::string failure = totals.failure;
+  for (auto [seed, failure] : totals.failures) {
     std::replace(failure.begin(), failure.end(), '\n', ' ');
-    std::fprintf(out, "failed %" PRIu64 " %s\n", totals.failed_seed, failure.c_str());
+    std::fprintf(out, "failed %" PRIu64 " %s\n", seed, failure.c_str());
   }
 }
 
@@ -206,18 +225,14 @@ void Add(const std::string& line, Totals* totals) {
   if (kind == "fault") totals->faults[name] += value;
   if (kind == "events") totals->events += value;
   if (kind == "operations") totals->operations += value;
-  if (kind == "failures") totals->failures += value;
   if (kind == "seeds") totals->seeds += value;
   if (kind == "virtual_ms") totals->virtual_ms += static_cast<int64_t>(value);
-  if (kind == "failed" && (totals->failed_seed == 0 || value < totals->failed_seed)) {
-    totals->failed_seed = value;
-    totals->failure = name;
-  }
+  if (kind == "failed") totals->failures[value] = name;
 }
 
 // A process per core: a run has one thread.
 Totals RunShares(const SimulationOptions& options, uint64_t from, uint64_t count, double days) {
-  const uint64_t jobs = std::max(1u, std::thread::hardware_concurrency());
+  const uint64_t jobs = options.jobs;
   // Shared, so that a run that ends its process can be named.
   auto* running = static_cast<uint64_t*>(mmap(nullptr, (jobs + 1) * sizeof(uint64_t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
   CAIRN_CHECK(running != MAP_FAILED, "no memory");
@@ -255,12 +270,6 @@ Totals RunShares(const SimulationOptions& options, uint64_t from, uint64_t count
 int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, double days) {
   const auto start = std::chrono::steady_clock::now();
   const Totals totals = RunShares(options, from, count, days);
-  if (totals.failed_seed != 0) {
-    if (!options.keep_going) std::printf("seed %" PRIu64 " %s\n", totals.failed_seed, totals.failure.c_str());
-    if (options.keep_going) fmt::print("{} of {} seeds failed\n", totals.failures, totals.seeds);
-    PrintReplay(options, totals.failed_seed);
-    return 1;
-  }
   rusage used{};
   getrusage(RUSAGE_CHILDREN, &used);
   const double cpu = static_cast<double>(used.ru_utime.tv_sec + used.ru_stime.tv_sec) + static_cast<double>(used.ru_utime.tv_usec + used.ru_stime.tv_usec) / 1e6;
@@ -270,20 +279,27 @@ int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, dou
   std::printf("faults injected:\n");
   for (const auto& [kind, times] : totals.faults) std::printf("%10" PRIu64 "  %s\n", times, kind.c_str());
   std::printf("%" PRIu64 " seeds, %" PRIu64 " events, %" PRIu64
-              " operations, %.2f simulated days in %.0f s (%.1f s of CPU per 1,000 seeds): every promise kept\n",
-              totals.seeds, totals.events, totals.operations, static_cast<double>(totals.virtual_ms) / kDayMs, seconds,
+              " operations, %.2f simulated days in %.0f s (%.0f s of CPU, %.1f per 1,000 seeds): ",
+              totals.seeds, totals.events, totals.operations, static_cast<double>(totals.virtual_ms) / kDayMs, seconds, cpu,
               cpu * 1000 / static_cast<double>(std::max<uint64_t>(totals.seeds, 1)));
-  return 0;
+  if (totals.failures.empty()) {
+    std::puts("every promise kept");
+    return 0;
+  }
+  fmt::print("{} failed\n", totals.failures.size());
+  for (const auto& [seed, failure] : totals.failures) fmt::print("seed {} {}\n", seed, failure);
+  PrintReplay(options, totals.failures.begin()->first);
+  return 1;
 }
 
 // 0: caught.
 int RunCanary(SimulationOptions options, const std::string& name, uint64_t from, uint64_t count) {
   options.broken = name;
-  const auto runs = [&options](bool intact) {
-    return [&options, intact](uint64_t seed) {
+  const auto runs = [&options, from](bool intact) {
+    return [&options, from, intact](uint64_t seed) {
       options.seed = seed;
       options.intact = intact;
-      ShowProgress(seed);
+      ShowProgress(seed, from);
       return Simulate(options).failure;
     };
   };
@@ -349,8 +365,12 @@ CommandLine Parse(int argc, char** argv) {
       line.from = ParseNumber<uint64_t>(flag, value(), 1, kLastSeed);
     } else if (flag == "--days") {
       line.days = ParseNumber(flag, value(), 0.0001, 10'000.0);
+    } else if (flag == "--jobs") {
+      options.jobs = ParseNumber<uint64_t>(flag, value(), 1, 512);
     } else if (flag == "--focus") {
-      options.focus = static_cast<Focus>(ParseNumber(flag, value(), 0, static_cast<int>(cairn::sim::service::kLastFocus)));
+      const std::string focus = value();
+      options.all_foci = focus == "all";
+      if (!options.all_foci) options.focus = static_cast<Focus>(ParseNumber(flag, focus, 0, static_cast<int>(cairn::sim::service::kLastFocus)));
     } else if (flag == "--with") {
       options.mix = ParseMix(value());
       if (!options.mix) std::exit(2);

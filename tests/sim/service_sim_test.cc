@@ -82,6 +82,16 @@ TEST_F(ServiceSimulator, AllFeaturesMeet) {
   for (const char* fault : {"a server drained", "the metadata restored from a backup"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, LocksTheFeedAndMovesMeet) {
+  Sums sums = Run(Focus::kAny, 12, kLocks | kFeed | kMoves | kQuotas | kSnapshots);
+  for (const char* path : {"a flock call met a conflict", "an fcntl call was interrupted", "a lock passed to a waiter", "a program was told of a lost lock",
+                           "the feed showed a change: renamed", "the feed showed a change: modified", "a trim ended a cursor",
+                           "a move replaced its target", "a move exchanged two names", "a move would have made a cycle", "a move did not fit a quota",
+                           "two directories raced into each other", "totals were read among moves", "a snapshot was read among moves"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+  EXPECT_GT(Run(Focus::kAny, 2, kLocks | kFeed | kMoves | kFailover | kRestore).marks["a restore ended a cursor"], 0u);
+}
+
 TEST_F(ServiceSimulator, ClonesAndTheTrashKeepTheirBytes) {
   Sums sums = Run(Focus::kAny, 10, kClones | kSnapshots | kCold);
   for (const char* path : {"a file was cloned", "a file came back from the trash"}) EXPECT_GT(sums.marks[path], 0u) << path;

@@ -26,16 +26,18 @@ uint64_t World::Random(uint64_t bound) {
 }
 
 void World::At(int64_t time, std::function<void()> run) {
-  queue_.push({std::max(time, now_), order_++, std::move(run)});
+  if (time <= now_) return due_.push_back(std::move(run));
+  queue_.push({time, order_++, std::move(run)});
 }
 
 bool World::RunOne() {
-  if (queue_.empty() || !failure_.empty()) return false;
-  Event event = std::move(const_cast<Event&>(queue_.top()));
-  queue_.pop();
-  now_ = event.time;
+  if ((queue_.empty() && due_.empty()) || !failure_.empty()) return false;
+  const bool queued = due_.empty() || (!queue_.empty() && queue_.top().time == now_);
+  const auto run = std::move(queued ? const_cast<Event&>(queue_.top()).run : due_.front());
+  if (queued) now_ = queue_.top().time;
+  queued ? queue_.pop() : due_.pop_front();
   ++events_;
-  event.run();
+  run();
   return true;
 }
 

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <queue>
@@ -135,6 +136,7 @@ class World {
   uint64_t random_;
   const bool tracing_;
   std::priority_queue<Event, std::vector<Event>, std::greater<Event>> queue_;
+  std::deque<std::function<void()>> due_;  // made in this millisecond and for it, which spares them the heap
   std::map<NodeId, Process> processes_;
   std::map<std::pair<NodeId, NodeId>, int64_t> cut_until_;
   std::map<std::pair<NodeId, NodeId>, int64_t> ordered_until_;

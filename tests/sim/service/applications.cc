@@ -27,6 +27,27 @@ FileUser::Options ChooseFileOptions(const Cluster& cluster) {
   return options;
 }
 
+void ListTree(const App& app, InodeId directory) {
+  const auto entries = app.client.ReadDirectory(app.caller, directory, 0, 1000, /*with_attributes=*/false);
+  if (!entries.ok()) return;
+  for (const client::DirectoryEntry& entry : *entries) {
+    (void)app.client.GetAttr(app.caller, entry.inode);
+    if (entry.type == client::FileType::kDirectory) ListTree(app, entry.inode);
+  }
+}
+
+Status EmptyDirectory(const App& app, InodeId directory) {
+  CAIRN_ASSIGN_OR_RETURN(const auto entries,
+                         app.client.ReadDirectory(app.caller, directory, 0, 1000, /*with_attributes=*/false));
+  for (const client::DirectoryEntry& entry : entries) {
+    const bool nested = entry.type == client::FileType::kDirectory;
+    if (nested) CAIRN_RETURN_IF_ERROR(EmptyDirectory(app, entry.inode));
+    CAIRN_RETURN_IF_ERROR(nested ? app.client.Rmdir(app.caller, directory, entry.name)
+                                 : app.client.Unlink(app.caller, directory, entry.name));
+  }
+  return Status::Ok();
+}
+
 }  // namespace
 
 Applications::Applications(Cluster* cluster, std::string directory)
@@ -36,13 +57,20 @@ Applications::Applications(Cluster* cluster, std::string directory)
       records_(&site_, ChooseTrimming(*cluster)),
       transactions_(&site_),
       snapshots_(&site_, &names_, &files_),
-      clones_(&site_, cluster) {
+      clones_(&site_, cluster),
+      locks_(&site_, cluster),
+      moves_(&site_, cluster),
+      feed_(&site_, {.trimmed = cluster->options.seed % 11 < 4,
+                     .restored = cluster->Has(kRestore) && site_.name == "second"}) {
   Add(&files_, 10);
   Add(&names_, cluster->options.focus == Focus::kFrozenClients ? 0 : cluster->world.Chance(300) ? 10 : 2);
   if (cluster->Has(kRecords)) Add(&records_, cluster->world.Chance(300) ? 30 : 3);
   if (cluster->Has(kTransactions)) Add(&transactions_, 3);
   if (cluster->Has(kSnapshots)) Add(&snapshots_, 3);
   if (cluster->Has(kClones)) Add(&clones_, 6);
+  if (cluster->Has(kLocks)) Add(&locks_, cluster->world.Chance(300) ? 40 : 8);
+  if (cluster->Has(kMoves)) Add(&moves_, cluster->world.Chance(300) ? 30 : 5);
+  if (cluster->Has(kFeed)) Add(&feed_, 4);
 }
 
 void Applications::Add(Workload* workload, size_t weight) {
@@ -75,23 +103,17 @@ Status Applications::Verify(const App& app) {
   return Status::Ok();
 }
 
-void Applications::List(const App& app) const {
-  for (const InodeId directory : {site_.directory, clones_.shelf()}) {
-    if (!directory) continue;
-    const auto entries = app.client.ReadDirectory(app.caller, directory, 0, 1000, /*with_attributes=*/false);
-    if (!entries.ok()) return;
-    for (const client::DirectoryEntry& entry : *entries) (void)app.client.GetAttr(app.caller, entry.inode);
-  }
-}
+void Applications::List(const App& app) const { ListTree(app, site_.directory); }
 
 Status Applications::Clear(const App& app) {
   CAIRN_RETURN_IF_ERROR(RemoveSnapshots(app, site_.name));
   CAIRN_RETURN_IF_ERROR(clones_.Clear(app));
-  CAIRN_ASSIGN_OR_RETURN(const auto entries, app.client.ReadDirectory(app.caller, site_.directory, 0, 100,
-                                                                      /*with_attributes=*/false));
-  for (const client::DirectoryEntry& entry : entries)
-    CAIRN_RETURN_IF_ERROR(app.client.Unlink(app.caller, site_.directory, entry.name));
-  return Status::Ok();
+  return EmptyDirectory(app, site_.directory);
+}
+
+Status Applications::RemoveLateSnapshots(const App& app) const {
+  CAIRN_RETURN_IF_ERROR(snapshots_.RemoveUnanswered(app));
+  return moves_.RemoveOwnSnapshots(app);
 }
 
 }  // namespace cairn::sim::service

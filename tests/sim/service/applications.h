@@ -8,7 +8,10 @@
 
 #include "tests/sim/service/clone_user.h"
 #include "tests/sim/service/cluster.h"
+#include "tests/sim/service/feed_user.h"
 #include "tests/sim/service/file_user.h"
+#include "tests/sim/service/lock_user.h"
+#include "tests/sim/service/move_user.h"
 #include "tests/sim/service/name_user.h"
 #include "tests/sim/service/record_user.h"
 #include "tests/sim/service/snapshot_user.h"
@@ -28,7 +31,7 @@ class Applications final : public Workload {
   void List(const App& app) const;
   // Removes the files and snapshots.
   Status Clear(const App& app);
-  Status RemoveLateSnapshots(const App& app) const { return snapshots_.RemoveUnanswered(app); }
+  Status RemoveLateSnapshots(const App& app) const;
 
  private:
   void Add(Workload* workload, size_t weight);
@@ -41,6 +44,9 @@ class Applications final : public Workload {
   TransactionUser transactions_;
   SnapshotUser snapshots_;
   CloneUser clones_;
+  LockUser locks_;
+  MoveUser moves_;
+  FeedUser feed_;
   std::vector<Workload*> chosen_;
   std::vector<Workload*> tickets_;  // each as often as its weight
 };

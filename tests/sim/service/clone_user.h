@@ -16,7 +16,6 @@ class CloneUser final : public Workload {
  public:
   CloneUser(const Site* site, Cluster* cluster) : site_(*site), cluster_(*cluster) {}
 
-  InodeId shelf() const { return shelf_; }
   Status Prepare(const App& app) override;
   void Step(const App& app) override;
   Status Verify(const App& app) override;

@@ -36,6 +36,8 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
   Mix drawn = options.seed % 3 == 0 ? Mix{kCold} : 0;
   if (options.seed % 5 < 2) drawn |= kClones;
   for (Mix each = 1; each < kCold; each *= 2) drawn |= world.Chance(400) ? each : 0;
+  World dice(options.seed << 20, false);  // so that a further feature shifts no canary's seeds
+  for (const Mix each : {kLocks, kFeed, kMoves}) drawn |= dice.Chance(400) ? each : 0;
   const Mix mix = options.mix.value_or(drawn);
   switch (options.focus) {
     case Focus::kAdministrators:
@@ -62,7 +64,7 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kRotatedRestore:
       return (mix & (kFailover | kCold)) | kRestore;
     case Focus::kVolumes:
-      return mix & (kFailover | kQuotas | kDrains);
+      return mix & (kFailover | kQuotas | kDrains | kLocks | kFeed | kMoves);
     case Focus::kLateWriter:
     case Focus::kLateSync:
       return mix & kQuotas;
@@ -93,7 +95,7 @@ Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
       master_clock(NewClock()),
       masters(MakeMasters()),
       gateway(&world, &kernel.network(), &masters) {
-  world.Trace("with " + MixName(mix));
+  world.Trace("focus " + std::to_string(static_cast<int>(options.focus)) + " with " + MixName(mix));
 
   int64_t count =
       options.focus == Focus::kDestroyedServers ? Disaster::kServersToDestroyFrom : world.Between(3, 5);
@@ -188,6 +190,18 @@ void Cluster::ChangePolicy(std::function<void(proto::Policy&)> change) {
     change(*command.mutable_set_policy()->mutable_policy() =
                *master::EffectivePolicy(core.txn(), kRootInode));
     core.Apply(command);
+  });
+}
+
+void Cluster::SetQuota(InodeId directory, uint64_t bytes, uint64_t inodes) {
+  proto::QuotasRequest request;
+  request.set_action(proto::QuotasRequest::SET);
+  request.set_inode(directory.value());
+  request.set_bytes(bytes);
+  request.set_inodes(inodes);
+  masters.Post([request](master::TestMaster& core) {
+    core.parts().quota_admin.Answer(request,
+                                    [](const auto& response) { CAIRN_CHECK(response.quotas_size() > 0); });
   });
 }
 

@@ -32,6 +32,8 @@ class Cluster {
   void SetQuiet(bool quiet);
   // Changes the policy of the root in the leader's next round.
   void ChangePolicy(std::function<void(proto::Policy&)> change);
+  // Likewise. 0 is no limit.
+  void SetQuota(InodeId directory, uint64_t bytes, uint64_t inodes);
 
   void RunFor(int64_t duration_ms);
   // Runs until `why_not` is empty and no application is at work. Fails the run if that takes too long.

@@ -1,6 +1,7 @@
 #include "tests/sim/service/own_process.h"
 
 #include <execinfo.h>
+#include <openssl/ssl.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -64,6 +65,8 @@ void PutOffAlarm(World* world) {
 }  // namespace
 
 SimulationResult RunInOwnProcess(uint64_t seed, bool trace, const std::function<uint64_t(Kernel*)>& run) {
+  [[maybe_unused]] static SSL_CTX* const loaded =
+      SSL_CTX_new(TLS_method());  // OpenSSL starts once, not per seed
   std::array<int, 2> ends{};
   CAIRN_CHECK(pipe(ends.data()) == 0, "no pipe");
   const pid_t child = fork();

@@ -87,15 +87,7 @@ class Simulation {
     const uint64_t chunk_bytes = master::kMinChunkBytes << (world_.Chance(600) ? 0 : world_.Chance(500) ? 2 : 10);
     cluster_.ChangePolicy([chunk_bytes](proto::Policy& policy) { policy.set_chunk_bytes(chunk_bytes); });
     if (cluster_.Has(kCold)) SetColdPolicy(cluster_);
-    if (cluster_.Has(kQuotas)) {
-      proto::QuotasRequest request;
-      request.set_action(proto::QuotasRequest::SET);
-      request.set_inode(kRootInode.value());
-      request.set_bytes(world_.Between(100, 800) << 10);
-      cluster_.masters.Post([request](master::TestMaster& core) {
-        core.parts().quota_admin.Answer(request, [](const auto& response) { CAIRN_CHECK(response.quotas_size() == 1); });
-      });
-    }
+    if (cluster_.Has(kQuotas)) cluster_.SetQuota(kRootInode, world_.Between(100, 800) << 10, 0);
     if (options_.focus == Focus::kVolumes) CreateVolumes();
     for (Applications& site : sites_) cluster_.Do("the applications start", [&](const App& app) { return site.Prepare(app); });
   }
@@ -205,6 +197,12 @@ class Simulation {
 };
 
 }  // namespace
+
+Focus FocusOfSeed(uint64_t seed) {
+  World dice(~seed, false);
+  if (dice.Chance(500)) return dice.Chance(500) ? Focus::kEverything : Focus::kAny;
+  return static_cast<Focus>(dice.Between(0, static_cast<int>(kLastFocus)));
+}
 
 std::string MixName(Mix mix) {
   std::string names;

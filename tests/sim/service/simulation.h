@@ -48,10 +48,12 @@ namespace cairn::sim::service {
 // kMovedDisks: adoption_drill.h.
 enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions, kLateWriter, kLateSync, kPowerCuts, kTimes, kReadOnlyDisks, kMovedDisks, kDataSets };
 inline constexpr Focus kLastFocus = Focus::kDataSets;
+// For `--focus all`. Half of the seeds get a focus that mixes kinds of fault, and the others any.
+Focus FocusOfSeed(uint64_t seed);
 
 // The features that meet in a run.
-enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256 };
-inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold", "clones"};
+enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256, kLocks = 512, kFeed = 1024, kMoves = 2048 };
+inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold", "clones", "locks", "feed", "moves"};
 using Mix = uint32_t;
 // As `--with` takes it.
 std::string MixName(Mix mix);

@@ -50,6 +50,8 @@ class Timeline {
   bool MayLose() const { return servers_forgot_ >= 2 || tail_lost_; }
   // Whether a change that began then may be lost by now, so that a sync would come too late.
   bool MayHaveLost(Tick began) const { return MayLose() && began < std::max(server_forgot_, master_forgot_); }
+  // Or so shortly before that the client may not have known.
+  bool ClientLostSince(int64_t ms) const { return client_lost_ms_ && *client_lost_ms_ > ms - kTailMs; }
   bool ServerForgot() const { return servers_forgot_ > 0; }
   bool MasterForgotSince(Tick tick) const { return master_forgot_ > tick; }
   bool MasterForgotLately() const { return recovering_ms_ && world_.now() - *recovering_ms_ < kTailMs; }
