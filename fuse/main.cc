@@ -44,6 +44,7 @@ struct Flags {
   std::string mountpoint;
   bool foreground = false;
   bool unless_mounted = false;
+  bool print_source = false;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -309,6 +310,7 @@ int Run(int argc, char** argv, std::optional<proto::MountHandover>& inherited) {
   app.add_flag("--compress", options.compress, "The same as -o compress");
   app.add_flag("-f,--foreground", flags.foreground, "Do not go to the background");
   app.add_flag("--unless-mounted", flags.unless_mounted, "Do nothing if the same is mounted there already (for mount -a)");
+  app.add_flag("--print-source", flags.print_source)->group("");  // as the mount table will show it; for mount.fuse.cairn
   app.add_option("--log-file", flags.log_file, "Log there instead of standard error");
   parser.AddLogLevel(flags.log_level);
   app.add_option("--metrics-address", flags.metrics.address,
@@ -329,6 +331,10 @@ int Run(int argc, char** argv, std::optional<proto::MountHandover>& inherited) {
     return flags.metrics.address.empty() ? Status::Ok() : net::ParseHostPort(flags.metrics.address).status();
   };
   if (const auto exit_code = parser.Parse(argc, argv, validate)) return *exit_code;
+  if (flags.print_source) {
+    std::cout << SourceName(options) << "\n";
+    return kExitOk;
+  }
   options.identity = identity::NamedDirectory(options.identity);  // before the daemon leaves this directory
   if (inherited) {
     options.mountpoint = flags.mountpoint;  // nobody would answer a look at it

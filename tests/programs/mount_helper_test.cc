@@ -58,6 +58,19 @@ TEST_F(MountHelperTest, MountsFromFstab) {
   EXPECT_EQ(result.exit_code, 0) << result.Both();
 }
 
+// systemd reads the tables at any moment, and a boot hangs if it first sees a local mount.
+TEST_F(MountHelperTest, TheMountIsANetworkMountFromItsFirstMoment) {
+  const RunResult result = InNamespace(R"sh(
+    mount --mkdir -t tmpfs tmpfs /run/mount
+    printf '#!/bin/sh -e\n"%s" "$@"\nfindmnt --mtab -no OPTIONS "$L/x" >> "$L/seen" || :\n' "$CAIRN_MOUNT" > "$L/watched"
+    chmod +x "$L/watched"
+    for again in 1 2; do CAIRN_MOUNT="$L/watched" /sbin/mount.fuse.cairn "$A,$A" "$L/x" -o subdir=/m; done
+    records=$(wc -l < /run/mount/utab); umount "$L/x"
+    head -n 1 "$L/seen" | grep _netdev; test "$records" = 1)sh");
+  if (result.exit_code == 77) GTEST_SKIP() << "no overlay file system here: " << result.Both();
+  EXPECT_EQ(result.exit_code, 0) << result.Both();
+}
+
 TEST_F(MountHelperTest, MountsFromFstabWhileTheMasterIsAway) {
   std::ofstream(local_ + "/fstab") << cluster_->MasterAddress() << " " << local_ << "/x fuse.cairn _netdev,hard,bg 0 0\n";
   cluster_->Signal("master", SIGSTOP);
