@@ -74,7 +74,8 @@ def settings(machine):
 
 def purge(fleet, machine):
     machine.run(f"""for unit in {TIMERS} {DAEMONS}; do systemctl disable --now $unit; done
-        systemctl stop cairn-sync.service; rm /etc/cairn/*.conf""")
+        systemctl stop cairn-sync.service; rm /etc/cairn/*.conf
+        [ ! -e /root/server.deb ] || dpkg --purge cairn-server""")
     fleet.install(machine, "server")
 
 

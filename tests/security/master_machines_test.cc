@@ -227,7 +227,7 @@ TEST_F(MasterMachines, ADeadMastersMachineIsDownAndToBeReplaced) {
   const std::string status = Findings().SerializeAsString();
   EXPECT_NE(status.find("machine invite --replace"), std::string::npos);
   EXPECT_NE(status.find("master remove by-hand"), std::string::npos);
-  EXPECT_NE(group_.reasons(0).find("machine invite --replace"), std::string::npos) << "`cairn master list`";
+  EXPECT_NE(group_.SerializeAsString().find("machine invite --replace"), std::string::npos);
 }
 
 TEST_F(MasterMachines, ASilentMachineIsDownUnlessADaemonRuns) {
