@@ -116,7 +116,7 @@ void AddStrayMasters(const std::vector<std::string>& addresses, proto::StatusRes
     const auto probe = pending.get();
     if (!probe.ok() || probe->cluster_id().empty() || probe->cluster_id() == status.cluster_id()) continue;
     status.add_reasons(EscapeLine("the master at " + address + " serves another cluster, " + probe->cluster_id() +
-                                  ": correct the list of masters, or see \"From one master to several\" in docs/operations/upgrades.md"));
+                                  ": correct the list of masters, or see \"From one master to several\" in docs/operations/install-by-hand.md"));
     if (status.health() == "healthy") status.set_health("degraded");
   }
 }

@@ -1,4 +1,4 @@
-// The checks of `cairn doctor` (docs/operations/health.md). Each adds its results to a list.
+// The checks of `cairn doctor` (docs/operations/monitoring.md). Each adds its results to a list.
 //
 // Thread-safety: one thread.
 #pragma once

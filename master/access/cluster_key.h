@@ -1,5 +1,5 @@
 // The cluster key: a private file on each master that seals the authority's secrets, so that neither etcd nor
-// a backup reveals them (docs/operations/identities.md). It has the admin token's format.
+// a backup reveals them (docs/operations/security.md). It has the admin token's format.
 //
 // Thread-safety: functions over the file system.
 #pragma once

@@ -1,4 +1,4 @@
-// The volumes whose owners may publish objects over S3 (docs/operations/s3-web.md).
+// The volumes whose owners may publish objects over S3 (docs/operations/s3.md).
 //
 // Thread-safety: as the reader.
 #pragma once

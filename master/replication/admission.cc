@@ -60,7 +60,7 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
     return {kStayOut,
             fmt::format("etcd holds the log of cluster {}, but this store belongs to cluster {}; "
                         "check --data, --etcd and --etcd-prefix; if an empty master founded that cluster by "
-                        "mistake, see \"From one master to several\" in docs/operations/upgrades.md",
+                        "mistake, see \"From one master to several\" in docs/operations/install-by-hand.md",
                         state.identity->cluster(), store.cluster.ToString())};
   }
   if (!state.exists()) return AdmitWithoutLog(store, state);
@@ -74,7 +74,7 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
       kRefuse,
       fmt::format("etcd holds another log of this cluster, which may lack changes that this store has; to "
                   "give them up and join, stop this master and move DATA/meta aside, to DATA/meta.old; to "
-                  "keep them, or {} on this one (docs/operations/recovery.md)",
+                  "keep them, or {} on this one (docs/operations/backups.md)",
                   kOtherLogAdvice)};
 }
 

@@ -92,7 +92,7 @@ TEST_F(FullClusterTest, WritingFailsWithENOSPCAndDeletingHelps) {
   EXPECT_EQ(ReadFile(cluster_->Path("dir/kept")), Pattern(1, 300'000));
 }
 
-// "Recover from a full cluster" of docs/operations/space.md, by adding servers.
+// "Recover from a full cluster" of docs/operations/servers.md, by adding servers.
 TEST_F(FullClusterTest, TwoEmptyServersHelpAtOnceAndAreFilledUp) {
   int files = 0;
   ASSERT_EQ(Fill("a", &files), ENOSPC);

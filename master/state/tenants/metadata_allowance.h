@@ -1,5 +1,5 @@
 // Bounds what a quota does not count but the master stores: names, extended attributes, and chunks that are
-// all holes (docs/operations/quotas.md). It applies from feature level 7.
+// all holes (docs/operations/volumes.md). It applies from feature level 7.
 //
 // Thread-safety: as the reader.
 #pragma once
