@@ -316,6 +316,12 @@ void RepairSteps::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, c
   CountTransfer(chunk, plan.target, outcome);
   if (plan.wish) loop_.stats.CountMovedBytes(outcome.bytes_transferred);
   if (outcome.refused_here) loop_.attempts.targets().Refused(plan.target, outcome.status.message(), deps_.time.now());
+  // A move that was never activated left the same writes there under a newer epoch. Only a still newer one can replace them.
+  const bool ahead = outcome.has_info && outcome.info.accepted > stamp && outcome.info.accepted.seq == stamp.seq;
+  if (ahead && outcome.status.code() == StatusCode::kStaleReplica && plan.action == RepairAction::kReplace && !plan.coded && !plan.wish) {
+    const auto record = ChunkRecordOf(deps_.meta, chunk);
+    if (record && deps_.forgotten.SealIsLast(chunk, *record)) return Replace(chunk, plan, places);
+  }
   if (!outcome.status.ok()) {
     CAIRN_LOG(Warning, "sync of chunk {} to {} failed: {}", ToString(chunk), ToString(plan.target), outcome.status.ToString());
     const StatusCode code = outcome.status.code();

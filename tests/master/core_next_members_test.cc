@@ -59,6 +59,32 @@ TEST_F(NextMembersTest, AnotherServerTakesThePlaceOfARemovedOneInARecovery) {
   }
 }
 
+// A move that was never activated leaves its targets with the sealed bytes under a newer epoch, and they refuse copies of the seal.
+class AbandonedMoveTest : public NextMembersTest, public ::testing::WithParamInterface<uint32_t> {};
+
+TEST_P(AbandonedMoveTest, ItsTargetsDoNotBlockTheRepairOfTheLastReplica) {
+  const uint32_t replicas = GetParam();
+  StartServers(replicas);
+  auto client = h_.NewClient();
+  client->Hello();
+  SetPolicy(*client, replicas, replicas);
+  const ChunkId chunk(h_.SealedFile(*client, "f").second.chunk());
+  const Epoch begun = h_.core().ids().NextEpoch();
+  for (uint32_t lost = 1; lost < replicas; ++lost) {
+    h_.StartServer(replicas + lost);
+    auto& copy = h_.replicas(replicas + lost).all()[chunk] = *h_.replicas(lost).Find(chunk);
+    copy.state.accepted.epoch = copy.state.promised = begun;
+  }
+  for (uint32_t lost = 1; lost < replicas; ++lost) h_.StopServer(lost);
+  AdvanceSeconds(90);
+  const proto::ChunkRecord record = Record(chunk.value());
+  EXPECT_EQ(record.carriers_size(), static_cast<int>(replicas));
+  for (const uint32_t server : record.carriers()) EXPECT_GE(server, replicas);
+}
+
+// With 3, one target makes no quorum, and repair still waits for a former replica (docs/operations/servers.md).
+INSTANTIATE_TEST_SUITE_P(Replicas, AbandonedMoveTest, ::testing::Values(2));
+
 TEST_F(NextMembersTest, ARecoveryGoesOnWhenThereIsAServerToTakeThePlace) {
   StartServers(2);
   auto client = h_.NewClient();
