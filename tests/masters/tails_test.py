@@ -12,10 +12,11 @@ import random
 import re
 import shutil
 import subprocess
+import sys
 import threading
 import time
 
-from harness import attempt, main, require, run, wait_until
+from harness import attempt, find_binaries, main, require, run, wait_until
 from harness.loop_disk import shut_down
 from harness.wire import FRAMES, Link
 
@@ -188,8 +189,8 @@ def accidents(group):
 
 def one_history_across_failovers(group):
     mounts = [group.mount(f"mount{number}") for number in range(3)]
-    with subprocess.Popen(group.binaries / "../tests/cairn-name-load", text=True, stdin=subprocess.PIPE,
-                          stdout=subprocess.PIPE) as load:
+    program = find_binaries(*sys.argv[1:2]).parent / "tests/cairn-name-load"
+    with subprocess.Popen(program, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
         def say(*words):
             print(*words, file=load.stdin, flush=True)
             return load.stdout.readline().split()

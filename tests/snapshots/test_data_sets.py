@@ -66,7 +66,7 @@ def require_gone(folder):
 
 @pytest.fixture
 def site(request, start):
-    return start(3, *OPTIONS, *getattr(request, "param", []), kind=Trainer)
+    return start(*getattr(request, "param", [3]), *OPTIONS, kind=Trainer)
 
 
 def test_a_snapshot_is_replaced_under_its_name(site):
@@ -94,7 +94,7 @@ def test_revocation_ends_the_cache(site, role):
         require_gone(folder)
 
 
-@pytest.mark.parametrize("site", [["--masters=3"]], indirect=True)
+@pytest.mark.parametrize("site", [[3, "--masters=3"]], indirect=True)
 def test_the_cover_survives_a_failover(site):
     site.prepare()
     folder = site.enter_snapshot()
@@ -144,7 +144,7 @@ def test_a_restarted_mount_stays_coherent(site):
     require_gone(folder)
 
 
-@pytest.mark.parametrize("site", [["--chunkservers=4"]], indirect=True)
+@pytest.mark.parametrize("site", [[4]], indirect=True)
 def test_chunks_move_and_cool_under_cached_layouts(site):
     site.prepare()
     os.close(site.enter_snapshot())
