@@ -13,6 +13,9 @@
 
 namespace cairn::master {
 
+// A change of members that was never activated leaves the sealed bytes under a newer epoch.
+inline bool HasSealedBytes(Stamp copy, Stamp sealed) { return copy >= sealed && copy.seq == sealed.seq; }
+
 class ChunkEvidence {
  public:
   // Evidence about more than `capacity` chunks is ignored.

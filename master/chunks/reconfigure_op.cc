@@ -163,7 +163,7 @@ void ReconfigureOp::AddEvidence(const proto::ChunkRecord& record, replication::R
   input->seal_is_last = last_seal_ != Stamp{} && last_seal_ == input->sealed && input->outside.empty();
   if (!input->seal_is_last) return;
   for (const auto& [server, stamp] : evidence.Spares(request_.chunk)) {
-    if (stamp >= input->sealed && stamp.seq == input->sealed.seq && deps_.servers.IsUp(server)) input->outside.push_back(server);
+    if (HasSealedBytes(stamp, input->sealed) && deps_.servers.IsUp(server)) input->outside.push_back(server);
   }
 }
 
@@ -412,7 +412,7 @@ bool ReconfigureOp::Outdated() const {
   if (Undecided() && !input.accept_loss) {  // more may be known by now
     if (!input.seal_is_last && input.outside.empty() && deps_.forgotten.SealIsLast(request_.chunk, *record)) return true;
     const auto unasked = [&](const auto& spare) {
-      return spare.second >= input.sealed && spare.second.seq == input.sealed.seq && deps_.servers.IsUp(spare.first) && !Contains(input.outside, spare.first);
+      return HasSealedBytes(spare.second, input.sealed) && deps_.servers.IsUp(spare.first) && !Contains(input.outside, spare.first);
     };
     if (input.seal_is_last && std::ranges::any_of(deps_.evidence.Spares(request_.chunk), unasked)) return true;
   }

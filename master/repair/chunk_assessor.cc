@@ -97,8 +97,9 @@ ChunkFacts ChunkAssessor::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
   facts.was_whole = facts.members.size() >= record.replicas();
   facts.seal_is_last = deps_.forgotten.SealIsLast(chunk, record);
   for (const auto& [server, stamp] : deps_.evidence.Spares(chunk)) {
-    if (stamp == FromProto(record.sealed()) && !IsMember(record, server) && deps_.servers.IsUp(server))
-      facts.spares.push_back(server);
+    const Stamp sealed = FromProto(record.sealed());
+    if (!HasSealedBytes(stamp, sealed) || IsMember(record, server) || !deps_.servers.IsUp(server)) continue;
+    (stamp == sealed ? facts.spares : facts.spares_ahead).push_back(server);
   }
   if (record.aged() && policy.ok() && !policy->cold().storage_class().empty()) {
     if (const auto warm = WarmPolicyOfChunk(deps_.meta, record); warm.ok())
@@ -170,7 +171,7 @@ RepairPlan ChunkAssessor::PlanOf(const ChunkFacts& facts) const {
     if (member.condition == ReplicaCondition::kCurrent || member.condition == ReplicaCondition::kDown)
       members.push_back(member.server);
   }
-  if (members.size() == facts.members.size() && facts.spares.empty()) {
+  if (members.size() == facts.members.size() && facts.spares.empty() && facts.spares_ahead.empty()) {
     ChunkFacts alone = facts;
     alone.scatter_width = 0;  // or the copysets would be built anew
     RepairPlan plan =

@@ -152,15 +152,17 @@ class Planner {
     }
   }
 
-  // Any spare can be copied from. It can become a member if its failure domain has no other copy.
+  // A spare can become a member if its failure domain has no other copy.
   void CountSpares() {
-    if (chunk_.spares.empty()) return;
+    std::vector<ServerId> candidates = chunk_.spares;
+    if (chunk_.seal_is_last) candidates.insert(candidates.end(), chunk_.spares_ahead.begin(), chunk_.spares_ahead.end());
+    if (candidates.empty()) return;
     std::set<std::string> domains;
     for (ServerId id : plan_.sources) {
       if (const PlacementServer* server = Server(id)) domains.insert(FailureDomainKey(*server, chunk_.domain));
     }
-    for (ServerId id : chunk_.spares) {
-      plan_.sources.push_back(id);
+    plan_.sources.insert(plan_.sources.end(), chunk_.spares.begin(), chunk_.spares.end());
+    for (ServerId id : candidates) {
       const PlacementServer* server = Server(id);
       if (server != nullptr && domains.insert(FailureDomainKey(*server, chunk_.domain)).second) spares_.push_back(id);
     }

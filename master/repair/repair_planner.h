@@ -64,6 +64,7 @@ struct ChunkFacts {
   uint64_t family = 0;           // as in master/state/chunks/chunk_families.h
   bool seal_is_last = false;     // as in replication::ReconfigureInput: one current copy is enough to change the configuration
   std::vector<ServerId> spares;  // servers that are up and hold the seal without being members
+  std::vector<ServerId> spares_ahead;  // likewise, under a newer epoch: they neither send nor take a copy of the seal
   std::optional<std::string> warm_class = std::nullopt;  // takes a missing copy if the cold class, storage_class, cannot
   // Of an erasure-coded chunk. Then `replicas` is k + m, and `write_quorum` fragments survive as many losses as W replicas.
   uint32_t data_fragments = 0;

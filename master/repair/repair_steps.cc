@@ -317,8 +317,9 @@ void RepairSteps::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, c
   if (plan.wish) loop_.stats.CountMovedBytes(outcome.bytes_transferred);
   if (outcome.refused_here) loop_.attempts.targets().Refused(plan.target, outcome.status.message(), deps_.time.now());
   // A move that was never activated left the same writes there under a newer epoch. Only a still newer one can replace them.
-  const bool ahead = outcome.has_info && outcome.info.accepted > stamp && outcome.info.accepted.seq == stamp.seq;
-  if (ahead && outcome.status.code() == StatusCode::kStaleReplica && plan.action == RepairAction::kReplace && !plan.coded && !plan.wish) {
+  const bool ahead = outcome.status.code() == StatusCode::kStaleReplica && outcome.has_info && !plan.coded &&
+                     outcome.info.accepted != stamp && HasSealedBytes(outcome.info.accepted, stamp);
+  if (ahead && plan.action == RepairAction::kReplace && !plan.wish) {
     const auto record = ChunkRecordOf(deps_.meta, chunk);
     if (record && deps_.forgotten.SealIsLast(chunk, *record)) return Replace(chunk, plan, places);
   }
@@ -326,8 +327,10 @@ void RepairSteps::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, c
     CAIRN_LOG(Warning, "sync of chunk {} to {} failed: {}", ToString(chunk), ToString(plan.target), outcome.status.ToString());
     const StatusCode code = outcome.status.code();
     if (code == StatusCode::kTimeout) loop_.peers.OnTimeout(places.servers.back());
-    // A source that could not give the bytes may be the one that is wrong.
-    if (code == StatusCode::kCorrupt || code == StatusCode::kStaleReplica || code == StatusCode::kUnknownChunk) {
+    if (ahead && plan.action == RepairAction::kCopySpare) {
+      deps_.evidence.AddSpare(chunk, plan.target, outcome.info.accepted);
+    } else if (code == StatusCode::kCorrupt || code == StatusCode::kStaleReplica || code == StatusCode::kUnknownChunk) {
+      // A source that could not give the bytes may be the one that is wrong.
       deps_.evidence.ForgetSpares(chunk);
       for (ServerId source : plan.sources) deps_.audit.Query(chunk, source);
     }

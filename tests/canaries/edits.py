@@ -457,4 +457,8 @@ CANARIES = [
     Canary("comparison_goes_on", "master/state/streams/inode_comparer.cc",
            "return index;", 'return Broken("comparison_goes_on") ? 0 : index;',
            "fsck_test", "HistoryTest.SlotsThatChangedBack*"),
+    Canary("spares_ahead_count", "master/repair/repair_planner.cc",
+           "if (chunk_.seal_is_last) candidates",
+           'if (chunk_.seal_is_last && !Broken("spares_ahead_count")) candidates',
+           "master_core_test", "*AbandonedMoveTest.*"),
 ]

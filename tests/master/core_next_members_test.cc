@@ -82,8 +82,7 @@ TEST_P(AbandonedMoveTest, ItsTargetsDoNotBlockTheRepairOfTheLastReplica) {
   for (const uint32_t server : record.carriers()) EXPECT_GE(server, replicas);
 }
 
-// With 3, one target makes no quorum, and repair still waits for a former replica (docs/operations/servers.md).
-INSTANTIATE_TEST_SUITE_P(Replicas, AbandonedMoveTest, ::testing::Values(2));
+INSTANTIATE_TEST_SUITE_P(Replicas, AbandonedMoveTest, ::testing::Values(2, 3, 5));
 
 TEST_F(NextMembersTest, ARecoveryGoesOnWhenThereIsAServerToTakeThePlace) {
   StartServers(2);
