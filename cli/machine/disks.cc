@@ -75,6 +75,7 @@ Result<FoundDisk> InspectDisk(const std::string& path) {
                   fmt::format("the disk {} holds other data, such as {}; give an empty directory", path,
                               QuoteInput(name)));
   }
+  disk.blank = names.empty();
   if (owner) CAIRN_RETURN_IF_ERROR(ReadDiskOwner(*owner, disk));
   return disk;
 }

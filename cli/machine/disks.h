@@ -15,6 +15,7 @@ struct FoundDisk {
   HeldDirectory directory;
   std::string cluster;  // empty, and server 0, until its chunkserver has registered
   uint32_t server = 0;
+  bool blank = false;  // no chunkserver has opened it
 };
 
 // Fails unless the directory is empty or a chunkserver's.

@@ -108,9 +108,12 @@ Status PrepareDisk(MachineChanges& changes, const std::string& path, std::vector
     CAIRN_RETURN_IF_ERROR(
         LetUnitWrite(changes, kChunkserverService, disk.directory.path(), kRestartChunkserverMark));
   std::error_code error;
-  if (std::ranges::any_of(
-          disks, [&](const std::string& other) { return std::filesystem::equivalent(path, other, error); }))
-    return Status::Ok();
+  const auto same = [&](const std::string& other) { return std::filesystem::equivalent(path, other, error); };
+  if (std::ranges::any_of(disks, same)) {
+    // A reload would keep the disk that was in this place.
+    const bool swapped = disk.blank && !changes.Pending(kReloadDisksMark);
+    return swapped ? changes.Begin(kRestartChunkserverMark) : Status::Ok();
+  }
   disks.push_back(path);
   // A reload adds only empty disks.
   return changes.Begin(disk.server == 0 ? kReloadDisksMark : kRestartChunkserverMark);

@@ -78,6 +78,7 @@ void AcceptMasterAddresses(MachineChanges& changes, const proto::MachineView& vi
 
 Status AwaitChunkserver(MachineChanges& changes, const std::vector<std::string>& new_disks) {
   while (changes.state().roles().chunkserver()) {
+    for (const std::string& path : new_disks) CAIRN_RETURN_IF_ERROR(InspectDisk(path).status());
     const auto& listed = changes.state().disks();
     const auto servers = ServersOfDisks(
         new_disks.empty() ? std::vector<std::string>(listed.begin(), listed.end()) : new_disks);

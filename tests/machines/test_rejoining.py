@@ -48,6 +48,13 @@ def test_disks_stay_their_servers_unless_that_was_removed(story):
         assert servers_up(m1)["s1"] == (server, 3)
 
 
+def test_a_new_disk_is_used_where_the_old_one_is_still_listed(story):
+    m1, s1 = story.named("m1 s1")
+    s1.run("mv /srv/cairn/disk2 /srv/cairn/pulled; mkdir /srv/cairn/disk2")
+    m1.wait("cairn disk list | grep failed")
+    s1.run("timeout 60 cairn machine join --disk /srv/cairn/disk2; test -e /srv/cairn/disk2/IDENTITY")
+
+
 def test_the_only_master_leaves_by_force_and_is_adopted(story):
     [m1] = story.named("m1")
     m1.run("cairn mkdir /kept; cairn machine leave --force")
