@@ -118,6 +118,10 @@ class Container(Machine):
         if image == "/":
             self.forget_the_host()
         self.personalise()
+        # A sandbox has its own /proc with the host's boot id, so a power cut would pass for a crash.
+        for unit in ("master", "chunkserver"):
+            self.write(f"/usr/local/lib/systemd/system/cairn-{unit}.service.d/boot-id.conf",
+                       "[Service]\nBindReadOnlyPaths=/proc/sys/kernel/random/boot_id\n")
 
     def make_control_groups(self):
         """In one group, each container's systemd would take the others' services for its own."""
