@@ -46,7 +46,8 @@ def grow(top, dice, flags, user):
     if user:
         os.mknod(top / "one/device", stat.S_IFCHR | 0o666, os.makedev(1, 3))
         run("chown", "-hR", "1:1", top)
-        if dice.random() < 0.5:
+        # rsync reads what --existing skips, and that error stops its deletes.
+        if dice.random() < 0.5 and "--existing" not in flags:
             (top / "one/closed").mkdir()
             (top / "one/closed").chmod(0o700)
             (top / "one/secret").touch(0o600)
@@ -81,6 +82,7 @@ def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
     grow(theirs, dice, flags, user)
     for top in (local, mounted):
         run("cp", "-a", theirs, top)
+    before = {part: seen(theirs / part).keys() for part in ("one", "two")}
     remote = f"cairn://{site.address('master')}/{name}"
     origin, target = local if direction == "in" else remote, local if direction == "out" else remote
     if any(flag.startswith("--delete") for flag in flags):
@@ -100,7 +102,8 @@ def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
         if "deletes were left out" in found.stderr:  # rsync still empties a directory that a file replaces
             assert seen(ours).keys() >= seen(theirs / part).keys()
         elif part != "copy":
-            assert seen(ours).keys() == seen(theirs / part).keys()
+            kept = found.returncode != 0 and "all sources are kept" in found.stderr
+            assert seen(ours).keys() == (before[part] if kept else seen(theirs / part).keys())
         elif wrong := differences(ours, theirs / part, flags):
             pytest.fail(wrong)
 

@@ -67,11 +67,11 @@ def test_forms_are_served_or_refused(site, bucket, gateway, count, fields, depth
 
 def test_stalled_uploads_keep_no_parsed_policies(site, gateway):
     statement = '{"Effect":"Deny","Principal":"7","Action":"*","Resource":"arn:aws:s3:::*"}'
-    policy, uploads = '{"Statement":[' + ",".join([statement] * 270) + "]}", []
-    for _ in range(600):
-        bucket = site.bucket()
+    policy = '{"Statement":[' + ",".join([statement] * 270) + "]}"
+    buckets = [site.bucket() for _ in range(600)]  # beforehand, or the first uploads time out
+    for bucket in buckets:
         os.setxattr(bucket.path, "user.s3.policy", f"{bucket.name}/{policy}".encode())
-        uploads.append(gateway.begin("PUT", f"/{bucket.name}/f", b"", {"content-length": 1}))
+    uploads = [gateway.begin("PUT", f"/{bucket.name}/f", b"", {"content-length": 1}) for bucket in buckets]
     for upload in uploads:
         upload.sendall(b"a")
         assert answer(upload) in (200, "SlowDown")
