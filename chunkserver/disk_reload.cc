@@ -37,7 +37,7 @@ void ReloadDisks(ChunkServer& server, std::vector<Disk> wanted, const std::funct
     if (disk.failure.ok() && disk.usage.chunks != 0) {
       changes.problems.push_back("disk " + disk.path + " is not removed: it still holds " +
                                  std::to_string(disk.usage.chunks) +
-                                 " replicas; run `cairn disk drain` first");
+                                 " replicas; run `cairn disk drain`, then reload again");
     } else {
       changes.removed.push_back(disk.index);
     }

@@ -10,8 +10,8 @@ namespace {
 Status CheckEmptyOrFailed(const ChunkStore& store) {
   const uint64_t chunks = store.failed() ? 0 : store.Usage().chunks;
   if (chunks == 0) return Status::Ok();
-  return {StatusCode::kFailedPrecondition,
-          "it still holds " + std::to_string(chunks) + " replicas: run `cairn disk drain` first"};
+  return {StatusCode::kFailedPrecondition, "it still holds " + std::to_string(chunks) +
+                                               " replicas: run `cairn disk drain`, then reload again"};
 }
 
 }  // namespace

@@ -65,7 +65,7 @@ Result<StorePtr> DiskTable::Working(size_t disk) const {
                                  : open_error(disk).WithContext(path(disk));
   }
   if (!store->failed()) return store;
-  return Status(StatusCode::kIoError, "disk " + path(disk) + " has failed: " + store->failure().message());
+  return Status(StatusCode::kIoError, path(disk) + ": " + store->failure().message());
 }
 
 // Not kIoError, which tells the master that the replica is gone.

@@ -39,8 +39,7 @@ class DiskHealth {
     {
       std::lock_guard lock(mu_);
       if (!failure_.ok()) return failure_;
-      failure_ =
-          error.WithContext("the disk failed and takes no more changes; replace it, or fix it and restart");
+      failure_ = error.WithContext("replace the failed disk, or fix it and restart. Its first error was");
       failed_.store(true, std::memory_order_release);
     }
     if (on_failure_) on_failure_(error);

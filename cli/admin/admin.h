@@ -34,6 +34,8 @@ class AdminClient;
 Result<uint32_t> ParseServerId(const std::string& text);
 // The same, or an administrator's name of it.
 Result<uint32_t> FindServer(AdminClient& admin, const std::string& text);
+// The start of a line that says what speaks against a change.
+inline const char* RefusalPrefix(bool overridden) { return overridden ? "--force would go ahead although " : "refused because "; }
 // "cs3", a name, "rack:B", "zone:west", sorted into the three lists.
 Status ParseServerSelection(AdminClient& admin, const std::vector<std::string>& items,
                             google::protobuf::RepeatedField<uint32_t>* servers,

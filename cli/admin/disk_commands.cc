@@ -69,7 +69,8 @@ Status ListDisks(Context& context, const DiskOptions& options) {
 // `path` is given as it is, or as it is printed.
 bool HasPath(const proto::DiskStatus& disk, const std::string& path) {
   const std::string printed = EscapeLine(disk.path());
-  return printed == path || printed == EscapeLine(EncodeName(path));
+  if (printed == path || printed == EscapeLine(EncodeName(path))) return true;
+  return path.ends_with('/') && HasPath(disk, path.substr(0, path.find_last_not_of('/') + 1));
 }
 
 // A disk by its uuid, the beginning of it, or SERVER:PATH.
@@ -160,7 +161,7 @@ Status ChangeDisk(Context& context, const DiskOptions& options, proto::DiskActio
   } else if (options.preview || refused) {
     *context.out << fmt::format("{} to move, {} of room on the other disks of cs{}\n", HumanBytes(response.bytes()),
                                 HumanBytes(response.room_bytes()), found.server.server());
-    for (const std::string& refusal : response.refusals()) *context.out << "refused because " << refusal << "\n";
+    for (const std::string& refusal : response.refusals()) *context.out << RefusalPrefix(options.force && !refused) << refusal << "\n";
     if (response.refusals_size() == 0 && !refused) *context.out << "nothing speaks against it\n";
     *context.out << std::flush;
   } else {
@@ -200,7 +201,7 @@ void RegisterDiskCommands(CLI::App& app, Context& context) {
     return command;
   };
   CLI::App* drain = change("drain", "Move a disk's chunks to the other disks of its server", proto::DISK_DRAIN);
-  drain->add_flag("--preview", options->preview, "Change nothing: say what there is to move (exit code 1: it would be refused)");
+  drain->add_flag("--preview", options->preview, "Change nothing: say what there is to move (exit code 1: it would be refused without --force)");
   drain->add_flag("--force", options->force, "Drain even if not all chunks fit elsewhere; needs --reason");
   drain->add_flag("--wait", options->wait, "Show the progress until it is empty");
   change("undrain", "Return a disk to service", proto::DISK_UNDRAIN);

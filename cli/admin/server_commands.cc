@@ -225,7 +225,7 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
                                                              : ImpactText(response.impact()));
     }
     for (const std::string& refusal : response.refusals())
-      *context.out << "refused because " << refusal << "\n";
+      *context.out << RefusalPrefix(options.force && !refused) << refusal << "\n";
     if (response.refusals_size() == 0 && !refused) *context.out << "nothing speaks against it\n";
     *context.out << std::flush;
   } else {
@@ -306,7 +306,7 @@ Result<uint32_t> FindServer(AdminClient& admin, const std::string& text) {
   for (const auto& server : status.servers()) {
     if (!text.empty() && server.name() == text) return server.server();
   }
-  return Status(StatusCode::kInvalidArgument, "'" + text + "' is neither a server's number nor a name (examples: cs3, 3)");
+  return Status(StatusCode::kInvalidArgument, "'" + text + "' is neither a server's number nor a name (examples: cs3, 3); see `cairn machine list`");
 }
 
 Status ParseServerSelection(AdminClient& admin, const std::vector<std::string>& items,
@@ -389,7 +389,7 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
     if (action != proto::SERVER_UNDRAIN) {
       command->add_flag("--preview", options->preview,
                         "Change nothing: say what would become under-replicated, "
-                        "unwritable, unreadable (exit code 1: it would be refused)");
+                        "unwritable, unreadable (exit code 1: it would be refused without --force)");
       command->add_flag("--force", options->force, "Do it although it breaks a policy; needs --reason");
     }
     command->callback([&context, options, action] { context.Report(ChangeServer(context, *options, action)); });

@@ -166,7 +166,8 @@ class Restorer {
 
  private:
   static Status NotInTrash(const std::string& path) {
-    return {StatusCode::kNotFound, path + " is not in the trash (cairn trash ls shows what is)"};
+    return {StatusCode::kNotFound, path + " is not in the trash (cairn trash ls shows what is). The trash is off unless a policy sets it;"
+                                          " a snapshot may have the file (cairn snapshot list)"};
   }
 
   Status RestoreBelow(const std::string& path, bool all) {

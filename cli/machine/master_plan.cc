@@ -108,7 +108,7 @@ class MasterPlanner {
     return {kBlocked,
             fmt::format(
                 "the etcd member of {0}, which {1}; if that machine is lost, run `cairn machine remove {0}`",
-                machine->name(), member.learner ? "joins first" : "does not answer")};
+                machine->name(), member.learner ? "joins first" : "does not answer yet")};
   }
 
   const EtcdPeer* DeadVoter() const {

@@ -140,7 +140,7 @@ Status CheckDrain(const FoundDisk& disk, bool keeps_trash, proto::ChangeDiskResp
   if (room.targets == 0) {
     const Status alone{StatusCode::kFailedPrecondition,
             name + " has no other working disk" + tags +
-                " that its chunks could move to; drain the server instead (cairn server drain " + name + ")"};
+                " that its chunks could move to; add one, or drain the server instead (cairn server drain " + name + ")"};
     const uint64_t own = disk.info->draining() ? 0 : FreeAboveReserve(*disk.info);
     if (!disk.server->mixed || disk.server->free_bytes("") <= own) return alone;
     response->set_room_bytes(disk.server->free_bytes("") - own);

@@ -54,7 +54,7 @@ void WitnessList::Review(const std::vector<MemberView>& members, const MetaReade
     witness.set_name(member.record.name());
     witness.set_tail(member.record.tail().id());
   }
-  constexpr std::string_view kSoon = "the tails are tried in a few seconds; until now, ";
+  constexpr std::string_view kSoon = "faster commits to synced tails start soon; until now, ";
   if (!reason_.starts_with(kSoon)) reason_.insert(0, kSoon);
   if (clock_.NowNanos() - suspended_ns_ >= options_.healthy_ns) wanted_ = std::move(healthy);
 }

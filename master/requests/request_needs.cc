@@ -122,8 +122,9 @@ Status NeedsOfSetPolicy(const InodeAccess& access, const proto::SetPolicyOp& op)
   const InodeId inode(op.inode());
   CAIRN_ASSIGN_OR_RETURN(const proto::InodeRecord record, LoadInode(access.meta, inode));
   const auto refuse = [&](const std::string& what) {
-    return Status(StatusCode::kNotPermitted, security::DescribeIdentity(rights.name) + " may not " + what +
-                                                 "; that needs an administrator of level operate");
+    return Status(StatusCode::kNotPermitted,
+                  security::DescribeIdentity(rights.name) + " may not " + what +
+                      "; that needs an administrator of level operate, such as root on a master");
   };
   const InodeId top = record.volume() == 0 ? kRootInode : InodeId(record.volume());
   if (inode == top) return refuse("change the policy of a whole volume");

@@ -130,6 +130,9 @@ TEST(AdminDay, ARackIsDrainedAndRemoved) {
   const RunResult refused = cluster->Cairn({"server", "drain", "cs5", "--preview"});
   EXPECT_EQ(refused.exit_code, 1) << refused.Both();
   EXPECT_NE(refused.Both().find("refused because"), std::string::npos) << refused.Both();
+  const RunResult forced = cluster->Cairn({"server", "remove", "cs5", "--force", "--reason", "test", "--preview"});
+  EXPECT_EQ(forced.exit_code, 1) << forced.Both();
+  EXPECT_NE(forced.out.find("--force would go ahead although"), std::string::npos) << forced.Both();
 }
 
 TEST(AdminDay, AServerThatMovesToAnotherRackLeavesNoTwoCopiesThere) {

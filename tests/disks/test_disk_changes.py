@@ -41,7 +41,7 @@ def test_disks_are_retired_and_replaced_without_a_restart(build):
     site.reload("cs2")
     site.says("still holds")
     assert not site.data(site.servers["cs2"].pop()).exists()
-    site.cairn("disk", "drain", f"cs2:{site.data('cs2-hdd1')}", "--wait")
+    site.cairn("disk", "drain", f"cs2:{site.data('cs2-hdd1')}/", "--wait")  # as the shell completes it
     site.reload("cs2")
     site.expect(lambda: "disk.retired" in site.cairn("events"))
     run("umount", site.data("cs2-hdd1"))
