@@ -158,7 +158,7 @@ def the_leader_dies_under_load(cluster):
 
 
 def the_links_carried_no_name_or_content(cluster):
-    explained = machines["m2"].cairn("chunk", "explain", f"/team/{SECRET}-0")
+    explained = machines["m2"].cairn("chunk", "explain", f"/team/{SECRET}.0")
     require(SECRET in explained and SECRET in machines["late"].cairn("ls", "/team"), explained)
     require(capture.bytes > 10 << 20 and not capture.readable,
             f"{capture.readable} readable packets in {capture.bytes} bytes")
