@@ -121,7 +121,7 @@ class Container(Machine):
         # A sandbox has its own /proc with the host's boot id, so a power cut would pass for a crash.
         for unit in ("master", "chunkserver"):
             self.write(f"/usr/local/lib/systemd/system/cairn-{unit}.service.d/boot-id.conf",
-                       "[Service]\nBindReadOnlyPaths=/proc/sys/kernel/random/boot_id\n")
+                       "[Service]\nBindReadOnlyPaths=/etc/boot-id:/proc/sys/kernel/random/boot_id\n")
 
     def make_control_groups(self):
         """In one group, each container's systemd would take the others' services for its own."""
@@ -135,6 +135,7 @@ class Container(Machine):
 
     def boot(self):
         self.make_control_groups()
+        self.write("/etc/boot-id", Path("/proc/sys/kernel/random/uuid").read_text())
         enter = "".join(f"echo $$ > '{group}/cgroup.procs'; " for group in self.groups)
         enter += 'mount -t tmpfs tmpfs /run; exec "$@"'
         self.launch("systemd", "unshare", "--mount", "sh", "-ec", enter, "sh",
