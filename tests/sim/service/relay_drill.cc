@@ -11,9 +11,8 @@ constexpr size_t kLanePieceBytes = 256 << 10;
 constexpr size_t kLanePieces = 8;
 
 // The oldest connection to a server is the ordered one.
-void BreakLanes(Cluster& cluster, NodeId client, bool ordered_too) {
+void BreakLanes(Cluster& cluster, NodeId client, bool stall, bool ordered_too) {
   World& world = cluster.world;
-  const bool stall = world.Chance(600);
   for (const auto& server : cluster.servers) {
     const auto open = cluster.kernel.network().Between(client, server->node());
     for (size_t lane = ordered_too ? 0 : 1; lane < open.size(); ++lane) {
@@ -23,6 +22,14 @@ void BreakLanes(Cluster& cluster, NodeId client, bool ordered_too) {
       });
     }
   }
+}
+
+// New lanes break too, so that reconnecting cannot stand in for the ordered connection.
+void KeepBreakingLanes(Cluster& cluster, NodeId client, bool stall, int64_t until_ms) {
+  if (cluster.world.now() >= until_ms) return;
+  BreakLanes(cluster, client, stall, /*ordered_too=*/false);
+  cluster.world.At(cluster.world.now() + 6,
+                   [=, &cluster] { KeepBreakingLanes(cluster, client, stall, until_ms); });
 }
 
 Status UseBreakingLanes(Cluster& cluster, const Site& site, const App& app, NodeId node) {
@@ -36,7 +43,8 @@ Status UseBreakingLanes(Cluster& cluster, const Site& site, const App& app, Node
     return std::vector(kLanePieceBytes, static_cast<std::byte>('a' + number));
   };
   for (size_t number = 0; number < kLanePieces; ++number) {
-    if (number == kLanePieces / 2) BreakLanes(cluster, node, /*ordered_too=*/false);
+    if (number == kLanePieces / 2)
+      KeepBreakingLanes(cluster, node, /*stall=*/world.Chance(600), world.now() + 2 * longest_write_ms);
     const int64_t began_ms = world.now();
     site.Note(app, "a write by a lane",
               app.client.Write(file.handle, number * kLanePieceBytes, piece(number)).status());
@@ -47,8 +55,9 @@ Status UseBreakingLanes(Cluster& cluster, const Site& site, const App& app, Node
   cluster.kernel.threads().Sleep(20'000);  // until it is sealed, and lanes are used again
   CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
                          app.client.Open(app.caller, file.entry.attr.inode, {.read = true}));
+  const bool stall = world.Chance(600);
   for (size_t number = kLanePieces; number-- > 0;) {  // backwards, so that nothing is read ahead
-    if (number == kLanePieces / 2) BreakLanes(cluster, node, /*ordered_too=*/world.Chance(500));
+    if (number == kLanePieces / 2) BreakLanes(cluster, node, stall, /*ordered_too=*/world.Chance(500));
     std::vector<std::byte> bytes(kLanePieceBytes);
     site.Note(app, "a read by a lane", app.client.Read(handle, number * kLanePieceBytes, bytes).status());
     if (bytes != piece(number)) world.Fail("a read by a lane returned other bytes than were written");
