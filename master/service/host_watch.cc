@@ -95,7 +95,7 @@ void HostWatch::Run() {
     if (!unlinked.empty() && unlinked == unlinked_before)
       found.add_warnings(
           fmt::format("etcd may not survive the loss of a member, because a link is broken at {}; check the "
-                      "network and the peer ports, then restart that member",
+                      "network and the peer ports. If they work, restart one such member at a time",
                       fmt::join(unlinked, " and ")));
     const MutexLock lock(mu_);
     findings_ = std::move(found);
