@@ -112,7 +112,8 @@ Status MachineRequests::FoundEtcd(const proto::MasterGroupStatus& group, const s
     return !IsMemberMachine(machine) || !machine.report().set_up() || deps_.machines.IsSilent(machine.id());
   });
   if (std::ssize(ready) < kFoundingMachines || !AnyRunsLeader(ready, group)) return Status::Ok();
-  std::ranges::stable_partition(ready, [&](const auto& machine) { return RunsLeader(machine, group); });
+  std::stable_partition(ready.begin(), ready.end(),
+                        [&](const auto& machine) { return RunsLeader(machine, group); });
   ready.resize(kFoundingMachines);
   CAIRN_ASSIGN_OR_RETURN(const std::string token, RandomSecret(kFoundingTokenBytes));
   proto::EtcdFounding founding;
