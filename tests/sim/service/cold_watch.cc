@@ -38,10 +38,14 @@ void ColdWatch::CheckErasure(ChunkId stored, const proto::ChunkRecord& record) {
   if (IsFragment(stored) || !master::IsCoded(record)) return;
   world_.Mark("a chunk was cooled");
   CheckParities(stored, record);
-  // With several masters, a command leaves some time after it was decided.
+  // A command leaves some time after it was decided: up to two writes of the store later, or any time later
+  // with several masters.
   if (!cluster_.single) return;
+  master::TestMaster& core = *cluster_.masters.core();
+  const int64_t decided_ns = core.now() - 2 * MasterNode::kLongestWriteMs * kNanosPerMilli;
   for (const uint32_t holder : record.holders()) {
-    if (!cluster_.masters.core()->servers().IsUp(ServerId(holder)))
+    const master::ServerInfo* server = core.servers().Find(ServerId(holder));
+    if (server == nullptr || (!server->up && server->down_since_ns < decided_ns))
       world_.Fail("a replica of chunk " + ToString(stored) + " is erased while a fragment is out of reach");
   }
 }

@@ -155,7 +155,7 @@ std::function<void()> MasterNode::StartWrite(std::function<void()> write) {
   const auto finish = [pending = std::make_shared<std::function<void()>>(std::move(write))] {
     if (*pending) std::exchange(*pending, nullptr)();
   };
-  world_.AfterOn(kMaster, static_cast<int64_t>(world_.Random(world_.Chance(20) ? 40 : 3)), [this, finish] {
+  world_.AfterOn(kMaster, static_cast<int64_t>(world_.Random(world_.Chance(20) ? kLongestWriteMs - 2 : 3)), [this, finish] {
     finish();
     world_.AfterOn(kMaster, static_cast<int64_t>(world_.Random(2)), [this] { Round(); });
   });

@@ -66,6 +66,8 @@ class ForgetfulStore final : public master::MetaStore {
 
 class MasterNode final : public Masters {
  public:
+  static constexpr int64_t kLongestWriteMs = 42;  // of the store, until the core has heard of its end
+
   MasterNode(World* world, const Clock* clock, master::CoreOptions options);
 
   // Does nothing while it runs.

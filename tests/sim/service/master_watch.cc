@@ -124,7 +124,9 @@ void MasterWatch::LookAtSessions() {
   if (core->log().tail_may_be_missing()) cluster_.timeline.OnMasterRecovering();
   for (const auto& [client, id] : sessions_) {
     const master::Session* session = core->sessions().Find(id);
-    const bool lost = session == nullptr
+    const bool ended = session == nullptr || !session->doomed.empty();
+    if (!ended) ended_.erase(id);  // a power cut of the master undid its end
+    const bool lost = ended
                           ? ended_.insert(id).second
                           : session->courtesy && lapses_.emplace(core->incarnation(), session->lapse).second;
     if (lost) cluster_.timeline.OnClientLost();
