@@ -47,6 +47,7 @@ class MasterCalls final : public MasterPort {
   Result<std::vector<ChunkPlace>> ExistingChunks(InodeId inode, uint64_t first, uint32_t count) override;
   Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,
                                   const std::vector<MemberFailure>& members, bool need_replacement) override;
+  bool HasWriteLease(InodeId inode) override { return cache_->Lease(inode).kind == LeaseKind::kWrite; }
   bool Away() const override { return session_->Away(); }
   uint64_t ForkAdvances() const override { return session_->fork_advances(); }
 

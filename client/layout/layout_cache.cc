@@ -33,8 +33,9 @@ Status LayoutCache::Load(uint64_t first, uint64_t last) {
     const uint64_t count = std::max<uint64_t>(1, std::min(wanted, chunks > index ? chunks - index : 1));
     const uint64_t attachment = lease_.attachment();
     const uint64_t shrinks = shape_.shrinks();
-    Result<std::vector<ChunkPlace>> places =
-        monitor_.Unlocked([&] { return master_.Layout(inode_, index, static_cast<uint32_t>(count)); });
+    Result<std::vector<ChunkPlace>> places = monitor_.Unlocked([&, writing = lease_.writing()] {
+      return UnlessLeaseWent(writing, master_.Layout(inode_, index, static_cast<uint32_t>(count)));
+    });
     monitor_.NotifyAll();
     if (!places.ok()) return places.status();
     if (attachment != lease_.attachment()) return LeaseGivenBack();
@@ -61,8 +62,9 @@ Result<uint64_t> LayoutCache::LoadPage(uint64_t first, uint64_t last) {
   for (;;) {
     const uint64_t attachment = lease_.attachment();
     const uint64_t shrinks = shape_.shrinks();
-    Result<std::vector<ChunkPlace>> places =
-        monitor_.Unlocked([&] { return master_.ExistingChunks(inode_, first, kPage); });
+    Result<std::vector<ChunkPlace>> places = monitor_.Unlocked([&, writing = lease_.writing()] {
+      return UnlessLeaseWent(writing, master_.ExistingChunks(inode_, first, kPage));
+    });
     monitor_.NotifyAll();
     if (!places.ok()) return places.status();
     if (attachment != lease_.attachment()) return LeaseGivenBack();
@@ -87,15 +89,25 @@ Status LayoutCache::LoadAll() {
 
 void LayoutCache::LoadAhead(uint64_t index) {
   if (std::exchange(MutableEntry(index).loading, true)) return;
-  monitor_.Run([this, index, attachment = lease_.attachment(), shrinks = shape_.shrinks()] {
+  monitor_.Run([this, index, attachment = lease_.attachment(), shrinks = shape_.shrinks(),
+                writing = lease_.writing()] {
     Result<std::vector<ChunkPlace>> places =
-        master_.Layout(inode_, index, static_cast<uint32_t>(kLayoutBatch));
+        UnlessLeaseWent(writing, master_.Layout(inode_, index, static_cast<uint32_t>(kLayoutBatch)));
     const FileLock lock(monitor_);
     if (monitor_.shut_down() || attachment != lease_.attachment()) return;
     if (auto found = entries_.find(index); found != entries_.end()) found->second.loading = false;
     if (places.ok() && shrinks == shape_.shrinks()) InstallRange(index, kLayoutBatch, *places);
     monitor_.NotifyAll();
   });
+}
+
+// Such an answer may show what the next writer appended. The write pipeline would try to truncate that as
+// stale, and report the refusal as a lost write.
+Result<std::vector<ChunkPlace>> LayoutCache::UnlessLeaseWent(bool writing,
+                                                             Result<std::vector<ChunkPlace>> answer) const {
+  if (writing && answer.ok() && !master_.HasWriteLease(inode_))
+    return Status(StatusCode::kLeaseLost, "the write lease was lost meanwhile");
+  return answer;
 }
 
 void LayoutCache::Install(ChunkPlace place) {

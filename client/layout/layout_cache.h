@@ -90,6 +90,8 @@ class LayoutCache {
   static constexpr uint64_t kNoAttachment = UINT64_MAX;
 
   ChunkLayout& MutableEntry(uint64_t index) CAIRN_REQUIRES(FileRole::kLock);
+  // Call without the lock. `writing`: when the question was asked.
+  Result<std::vector<ChunkPlace>> UnlessLeaseWent(bool writing, Result<std::vector<ChunkPlace>> answer) const;
   // As Install, but grants no right to write.
   void InstallLookedUp(ChunkPlace place) CAIRN_REQUIRES(FileRole::kLock);
   void InstallRange(uint64_t first, uint64_t count, const std::vector<ChunkPlace>& places)

@@ -63,6 +63,8 @@ class MasterPort {
   virtual Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,
                                           const std::vector<MemberFailure>& members,
                                           bool need_replacement) = 0;
+  // False once the session has learnt that the file's write lease is gone.
+  virtual bool HasWriteLease(InodeId inode) { return true; }
   // Whether the master is disconnected or silent, or the session's leases have lapsed. Unlike the other
   // methods it never blocks, and is called with the file lock held.
   virtual bool Away() const { return false; }

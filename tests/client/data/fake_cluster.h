@@ -36,6 +36,10 @@ class FakeMaster final : public MasterPort {
   Result<std::vector<ChunkPlace>> ExistingChunks(InodeId inode, uint64_t first, uint32_t count) override;
   Result<ChunkPlace> ChunkTrouble(InodeId inode, ChunkId chunk, Epoch epoch,
                                   const std::vector<MemberFailure>& members, bool need_replacement) override;
+  bool HasWriteLease(InodeId) override {
+    std::lock_guard lock(mu_);
+    return !lease_ended_;
+  }
   // Requests to take members back (those whose status is ok): the answers to the first ones; then they are done.
   void RefuseTakingBack(std::vector<Status> answers);
   // They wait, before anything is done, until they are let go.

@@ -116,5 +116,16 @@ TEST_F(LostTruncation, AChunkThatWentBackWhileItWasSealedIsCutAgain) {
   EXPECT_EQ(got, std::vector<std::byte>(got.size()));
 }
 
+// The same picture, but the longer chunk is the work of the next writer.
+TEST_F(LostTruncation, WhatWasAppendedAfterTheLeaseWasLostIsNeitherCutNorReportedAsLost) {
+  ASSERT_EQ(cluster_.Release(*file_).ToString(), "ok");
+  ASSERT_EQ(cluster_.master().Chunk(0).length, kOld);
+  file_->AttachWrite(cluster_.master().NewLease(), kSize, {});
+  cluster_.master().EndLease();
+  EXPECT_EQ(file_->FlushDurable().code(), StatusCode::kLeaseLost);
+  file_->Detach();
+  EXPECT_EQ(file_->LastWriteError().status.ToString(), "ok");
+}
+
 }  // namespace
 }  // namespace cairn::client
