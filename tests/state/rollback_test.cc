@@ -132,6 +132,7 @@ TEST_F(RollbackTest, AReconfigurationUnderTheWriterDoesNotHideTheCut) {
   ASSERT_TRUE(fs_.WriteBack({Written(900, proto::LEASE_WRITE)}).ok());
   CutPower({1, 2, 3});
   Recover(chunk_, 300, /*sealed=*/false);
+  EXPECT_TRUE(QuorumLostPower(fs_.txn(), Record(chunk_))) << "or the search would not recall its writer";
   fs_.CloseSession(kSession);
   Recover(chunk_, 300);
   EXPECT_EQ(Size(), 300U);

@@ -38,6 +38,7 @@ inline PowerCut LastPowerCut(const MetaReader& reader, ServerId server) {
 
 // Whether an open chunk may have lost a write from all W members that confirmed it.
 inline bool QuorumLostPower(const MetaReader& reader, const proto::ChunkRecord& chunk) {
+  if (chunk.lost_power()) return true;  // its epoch and members are newer than the cut
   if (chunk.writer_lease() == 0) return false;
   const auto forgetful = std::ranges::count_if(chunk.members(), [&](uint32_t member) {
     return LastPowerCut(reader, ServerId(member)).floor > Epoch(chunk.epoch());

@@ -90,7 +90,7 @@ void NoteCommittedWrites(Context& c, const proto::InodeCommit& commit, uint64_t 
 
 void NoteRecovered(Context& c, const proto::ChunkRecord& before, const proto::ChunkRecord& after) {
   const bool certain = after.sealed().seq() < before.sealed().seq();
-  if (!certain && !before.has_loss() && !before.lost_power() && !QuorumLostPower(c.txn(), before)) return;
+  if (!certain && !before.has_loss() && !QuorumLostPower(c.txn(), before)) return;
   if (FeatureLevel(c.txn()) < kPowerCutFeatureLevel) return;
   for (const InodeId inode : LiveFilesOfChunk(c.txn(), after)) {
     auto file = InodeRecordOf(c.txn(), inode);
