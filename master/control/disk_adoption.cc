@@ -44,7 +44,7 @@ void DiskAdoption::TakeFromOthers(ServerId server, const proto::DiskInfo& disk) 
     record->set_moved(true);
     record->clear_draining();
     (void)deps_.keeper.SetDisks(id, roster);  // fails only for a server that is not on record
-    deps_.pipeline.Write([&](MetaTxn* txn) { NoteLostDisk(txn, id, deps_.ids.epochs_below()); });
+    deps_.pipeline.Write([&, from = id](MetaTxn* txn) { NoteLostDisk(txn, from, deps_.ids.epochs_below()); });
     std::erase_if(deps_.servers.Find(id)->disks,
                   [&](const proto::DiskInfo& had) { return had.disk_uuid() == disk.disk_uuid(); });
   }
