@@ -12,6 +12,7 @@
 #include "common/ids.h"
 #include "master/state/keys.h"
 #include "master/store/meta_store.h"
+#include "master/store/meta_txn.h"
 #include "proto/cairn/state.pb.h"
 
 namespace cairn::master {
