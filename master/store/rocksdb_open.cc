@@ -2,6 +2,7 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/filter_policy.h>
+#include <rocksdb/listener.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
@@ -114,6 +115,17 @@ bool HasShortLivedKeys(Family family) {
          family == Family::kHolds || family == Family::kTrash;
 }
 
+// Before RocksDB 8.7, an atomic flush that ends while a soft error stands, or after a second error during a recovery, keeps its memory
+// tables for ever: no write succeeds again, and closing hangs. So there are no soft errors, and only the store starts a recovery.
+class FullDiskListener final : public rocksdb::EventListener {
+ public:
+  void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* error) override {
+    // The compaction is tried again.
+    if (reason == rocksdb::BackgroundErrorReason::kCompaction && error->IsNoSpace()) *error = rocksdb::Status::OK();
+  }
+  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, rocksdb::Status, bool* automatic) override { *automatic = false; }
+};
+
 rocksdb::DBOptions DatabaseOptions(const RocksdbStoreOptions& options) {
   rocksdb::DBOptions db;
   db.create_if_missing = true;
@@ -135,6 +147,7 @@ rocksdb::DBOptions DatabaseOptions(const RocksdbStoreOptions& options) {
   db.avoid_unnecessary_blocking_io = true;
   // The store retries itself with the next commit after a full disk.
   db.max_bgerror_resume_count = 0;
+  db.listeners.push_back(std::make_shared<FullDiskListener>());
   return db;
 }
 

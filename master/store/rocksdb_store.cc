@@ -128,12 +128,6 @@ class RocksdbStore final : public MetaStore {
   Status Commit(MetaTxn* txn) override {
     CAIRN_RETURN_IF_ERROR(txn->status());
     if (txn->empty()) return Status::Ok();
-    if (disk_was_full_) {
-      // After a failed write RocksDB refuses everything until it is told to look again. Busy: it looks
-      // already, every few seconds; the write below tells whether it found space.
-      const rocksdb::Status resumed = database_.db->Resume();
-      if (!resumed.ok() && !resumed.IsBusy()) return ToStatus(resumed, "resume", directory_);
-    }
     rocksdb::WriteBatch batch(txn->change_bytes() + txn->change_count() * 16);
     for (size_t i = 0; i < kFamilyCount; ++i) {
       rocksdb::ColumnFamilyHandle* family = database_.families[i];
@@ -143,13 +137,9 @@ class RocksdbStore final : public MetaStore {
         CAIRN_RETURN_IF_ERROR(ToStatus(added, "collect changes for", directory_));
       }
     }
-    const rocksdb::Status written = database_.db->Write(rocksdb::WriteOptions(), &batch);
-    if (!written.ok()) {
-      Status status = ToStatus(written, "write to", directory_);
-      disk_was_full_ = status.code() == StatusCode::kNoSpace;
-      return status;
-    }
-    disk_was_full_ = false;
+    rocksdb::Status written = database_.db->Write(rocksdb::WriteOptions(), &batch);
+    if (written.IsNoSpace() && ResumeIfThereIsRoom()) written = database_.db->Write(rocksdb::WriteOptions(), &batch);
+    CAIRN_RETURN_IF_ERROR(ToStatus(written, "write to", directory_));
     txn->Committed();
     return Status::Ok();
   }
@@ -227,6 +217,18 @@ class RocksdbStore final : public MetaStore {
   }
 
  private:
+  // After a full disk RocksDB refuses every write until it is resumed, which flushes its memory tables.
+  bool ResumeIfThereIsRoom() {
+    rocksdb::DB& db = *database_.db;
+    // Without room for the rest of the log, the error would become fatal.
+    const auto has_room = [&] { return free_bytes() >= db.GetOptions().write_buffer_size; };
+    if (!has_room()) return false;
+    // Waits for flushes and compactions: one that failed during the recovery would block it for good.
+    (void)db.PauseBackgroundWork();
+    (void)db.ContinueBackgroundWork();
+    return has_room() && db.Resume().ok();
+  }
+
   // Constant after construction.
   const std::string directory_;
   const Uuid cluster_;
@@ -234,8 +236,6 @@ class RocksdbStore final : public MetaStore {
   Mutex mark_mu_;
   MarkFile mark_ CAIRN_GUARDED_BY(mark_mu_){SyncedMarkPath(directory_)};
   uint64_t marked_ CAIRN_GUARDED_BY(mark_mu_) = 0;
-  // Owned by the committing thread.
-  bool disk_was_full_ = false;
 };
 
 }  // namespace

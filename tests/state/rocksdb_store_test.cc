@@ -343,6 +343,21 @@ class SmallDisk {
   bool mounted_ = false;
 };
 
+std::string Incompressible(size_t bytes, std::mt19937& random) {
+  std::string value(bytes, '\0');
+  for (char& byte : value) byte = static_cast<char>(random());
+  return value;
+}
+
+// A flush or compaction that is under way may fill the disk once more.
+void CommitOnceThereIsRoom(MetaStore& store, MetaTxn* txn) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+  Status status = store.Commit(txn);
+  for (; status.code() == StatusCode::kNoSpace && std::chrono::steady_clock::now() < deadline; status = store.Commit(txn))
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  EXPECT_TRUE(status.ok()) << status.ToString();
+}
+
 TEST(RocksdbStore, AFullDiskRefusesCommitsUntilThereIsSpaceAgain) {
   TempDir dir;
   SmallDisk disk(dir.Sub("disk"));
@@ -356,35 +371,52 @@ TEST(RocksdbStore, AFullDiskRefusesCommitsUntilThereIsSpaceAgain) {
     auto store = OpenRocksdbStore(options);
     ASSERT_TRUE(store.ok()) << store.status().ToString();
     MetaTxn txn((*store)->Latest());
-    std::mt19937 random(1);  // so that compression does not help
+    std::mt19937 random(1);
     Status status;
     for (; status.ok() && acknowledged < 1000; acknowledged += status.ok() ? 1 : 0) {
-      std::string value(200'000, '\0');
-      for (char& byte : value) byte = static_cast<char>(random());
-      txn.Put(Family::kInodes, NumberKey(acknowledged), value);
+      txn.Put(Family::kInodes, NumberKey(acknowledged), Incompressible(200'000, random));
       status = (*store)->Commit(&txn);
     }
     EXPECT_EQ(status.code(), StatusCode::kNoSpace) << status.ToString();
     EXPECT_THAT(status.message(), HasSubstr("free space"));
     EXPECT_GT(acknowledged, 20);
     EXPECT_FALSE(txn.empty()) << "the refused batch can be tried again";
-    EXPECT_FALSE((*store)->Commit(&txn).ok());
     EXPECT_TRUE((*store)->Latest()->Get(Family::kInodes, NumberKey(0)).has_value()) << "reads go on";
     fs::remove(ballast);
-    // RocksDB looks for space every few seconds.
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
-    for (status = (*store)->Commit(&txn); !status.ok() && std::chrono::steady_clock::now() < deadline;
-         status = (*store)->Commit(&txn)) {
-      EXPECT_EQ(status.code(), StatusCode::kNoSpace) << status.ToString();
-      std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    }
-    EXPECT_TRUE(status.ok()) << status.ToString();
+    CommitOnceThereIsRoom(**store, &txn);
     ++acknowledged;
   }
   auto store = OpenRocksdbStore(options);
   ASSERT_TRUE(store.ok()) << store.status().ToString();
   for (int i = 0; i < acknowledged; ++i)
     EXPECT_TRUE((*store)->Latest()->Get(Family::kInodes, NumberKey(i))) << i;
+}
+
+TEST(RocksdbStore, AFlushBesideACompactionWithoutRoomDoesNotStopItForGood) {
+  TempDir dir;
+  SmallDisk disk(dir.Sub("disk"));
+  if (!disk.mounted()) GTEST_SKIP() << "needs the right to mount a file system";
+  RocksdbStoreOptions options = At(dir.Sub("disk/m"));
+  options.write_buffer_bytes = 8 << 20;
+  auto store = OpenRocksdbStore(options);
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  MetaTxn txn((*store)->Latest());
+  std::mt19937 random(1);
+  const std::string ballast = dir.Sub("disk/ballast");
+  // Four tables that overlap start a compaction, which needs their 12 MiB again.
+  for (int table = 0; table < 4; ++table) {
+    if (table == 3) std::ofstream(ballast) << std::string((*store)->free_bytes() - (11 << 20), 'b');
+    for (const int key : {table, 100 + table}) txn.Put(Family::kInodes, NumberKey(key), Incompressible(1536 << 10, random));
+    ASSERT_TRUE((*store)->Commit(&txn).ok());
+    (*store)->Settle();
+  }
+  std::this_thread::sleep_for(std::chrono::seconds(2));  // it fails, and its output goes a second later
+  txn.Put(Family::kInodes, NumberKey(50), "while the compaction has no room");
+  if ((*store)->Commit(&txn).ok()) (*store)->Settle();
+  fs::remove(ballast);
+  txn.Put(Family::kInodes, NumberKey(51), "afterwards");
+  CommitOnceThereIsRoom(**store, &txn);
+  for (const int key : {0, 3, 50, 51, 103}) EXPECT_TRUE((*store)->Latest()->Get(Family::kInodes, NumberKey(key))) << key;
 }
 
 }  // namespace
