@@ -552,7 +552,11 @@ void ReplicaAudit::Tick() {
 void ReplicaAudit::SettleCopy(const Later& copy) {
   const ChunkId chunk = WholeChunkOf(copy.info.chunk);
   const auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (record) {
+  // The record of a deleted chunk stays for as long as a member is down. Copies elsewhere do not wait for that, except after a
+  // restore: the record may be that of a fork which was under way at the backup, and which its file will adopt.
+  const bool deleted = record && record->state() == proto::CHUNK_DELETING && !IsRecordedCopy(*record, copy.server, copy.info.chunk) &&
+                       !AdoptionIsOpen(deps_.meta);
+  if (record && !deleted) {
     strays_.Forget(copy.server, copy.info.chunk);
     if (!IsRecordedCopy(*record, copy.server, copy.info.chunk)) return SettleSurplus(copy, *record);
     if (record->state() == proto::CHUNK_DELETING) deps_.erasure.Add(chunk, deps_.pipeline.log_index());

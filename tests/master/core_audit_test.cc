@@ -409,6 +409,16 @@ TEST_P(CoreSurplusTest, ItStaysUntilTheOthersAreKnownToBeThere) {
   EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
 }
 
+// Seed 87321271: the record of a deleted chunk stays until its last member has erased it.
+TEST_P(CoreSurplusTest, ThatOfADeletedFileDoesNotWaitForAMemberThatIsDown) {
+  h_.StopServer(h_.IndexOf(Record(layout_.chunk()).members(0)));
+  ASSERT_EQ(CodeOf(a_->Unlink(kRoot, "f")), StatusCode::kOk);
+  h_.StartServer(outside_);
+  h_.Advance(20'000);
+  ASSERT_EQ(Record(layout_.chunk()).state(), proto::CHUNK_DELETING);
+  EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
+}
+
 TEST_P(CoreSurplusTest, AnErasureThatWasRefusedIsTriedAgain) {
   h_.replicas(outside_).refuse_erasures = Status(StatusCode::kResourceExhausted, "too many commands are queued");
   h_.StartServer(outside_);
