@@ -31,6 +31,8 @@ def outcome(call: Callable[..., object], *arguments: object, **options: Any) -> 
 class Plugin:
     def __init__(self, socket: Path) -> None:
         self.socket = socket
+        # Undoes avoid_vfork: grpcio 1.51 can hang in its fork handlers, and vfork runs none.
+        setattr(subprocess, "_USE_VFORK", True)
 
     def call(self, method: str, **fields: Any) -> Any:
         request = MESSAGES[f"csi.v1.{method}Request"](**fields).SerializeToString()
