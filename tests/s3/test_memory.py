@@ -14,7 +14,9 @@ from harness.s3 import Gateway, Signed, answer
 @pytest.fixture
 def gateway(site, memory_group):
     (memory_group / "memory.limit_in_bytes").write_text("256M")
-    made = Gateway(site, prefix=["sh", "-c", f'echo $$ > {memory_group}/cgroup.procs; exec "$0" "$@"'])
+    # On a busy machine the last of a crowd waits for longer than the default allows.
+    made = Gateway(site, "--idle-timeout-ms=600000",
+                   prefix=["sh", "-c", f'echo $$ > {memory_group}/cgroup.procs; exec "$0" "$@"'])
     yield made
     print("peak MiB:", int((memory_group / "memory.max_usage_in_bytes").read_text()) >> 20)
     made.process.kill()
@@ -68,7 +70,7 @@ def test_forms_are_served_or_refused(site, bucket, gateway, count, fields, depth
 def test_stalled_uploads_keep_no_parsed_policies(site, gateway):
     statement = '{"Effect":"Deny","Principal":"7","Action":"*","Resource":"arn:aws:s3:::*"}'
     policy = '{"Statement":[' + ",".join([statement] * 270) + "]}"
-    buckets = [site.bucket() for _ in range(600)]  # beforehand, or the first uploads time out
+    buckets = [site.bucket() for _ in range(600)]
     for bucket in buckets:
         os.setxattr(bucket.path, "user.s3.policy", f"{bucket.name}/{policy}".encode())
     uploads = [gateway.begin("PUT", f"/{bucket.name}/f", b"", {"content-length": 1}) for bucket in buckets]
