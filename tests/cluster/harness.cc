@@ -249,7 +249,8 @@ LocalCluster::~LocalCluster() {
   for (int fd : {shell_in_, shell_out_}) {
     if (fd >= 0) close(fd);
   }
-  RunProgram({ProgramPath("cairn"), "down", "--dir", directory_}, {}, 60);
+  // A test that failed may have left a file open.
+  RunProgram({ProgramPath("cairn"), "down", "--force", "--dir", directory_}, {}, 60);
   LazyUnmount(mount_);
   std::error_code error;
   fs::remove_all(directory_, error);
