@@ -373,9 +373,11 @@ TEST(RocksdbStore, AFullDiskRefusesCommitsUntilThereIsSpaceAgain) {
     MetaTxn txn((*store)->Latest());
     std::mt19937 random(1);
     Status status;
-    for (; status.ok() && acknowledged < 1000; acknowledged += status.ok() ? 1 : 0) {
+    // Until a batch is refused again when it is repeated: a flush that ends in between may make room.
+    for (int refusals = 0; refusals < 2 && acknowledged < 1000; acknowledged += status.ok() ? 1 : 0) {
       txn.Put(Family::kInodes, NumberKey(acknowledged), Incompressible(200'000, random));
       status = (*store)->Commit(&txn);
+      refusals = status.ok() ? 0 : refusals + 1;
     }
     EXPECT_EQ(status.code(), StatusCode::kNoSpace) << status.ToString();
     EXPECT_THAT(status.message(), HasSubstr("free space"));
