@@ -55,8 +55,8 @@ Status CheckSyncedMark(const std::string& directory) {
                   directory, db->GetLatestSequenceNumber(), mark->front())};
 }
 
-std::unique_ptr<rocksdb::Env> NewEnvWithoutLinks(const rocksdb::Env& base) {
-  return rocksdb::NewCompositeEnv(std::make_shared<FileSystemWithoutLinks>(base.GetFileSystem()));
+std::unique_ptr<rocksdb::Env> NewEnvWithoutLinks(const std::shared_ptr<rocksdb::FileSystem>& base) {
+  return rocksdb::NewCompositeEnv(std::make_shared<FileSystemWithoutLinks>(base));
 }
 
 }  // namespace internal

@@ -22,6 +22,6 @@ std::string SyncedMarkPath(const std::string& directory);
 Status CheckSyncedMark(const std::string& directory);
 
 // `base` without hard links, so that a checkpoint copies its files and shares no block with the store.
-std::unique_ptr<rocksdb::Env> NewEnvWithoutLinks(const rocksdb::Env& base);
+std::unique_ptr<rocksdb::Env> NewEnvWithoutLinks(const std::shared_ptr<rocksdb::FileSystem>& base);
 
 }  // namespace cairn::master::internal

@@ -11,6 +11,8 @@
 #include <string_view>
 
 #include "master/store/meta_store.h"
+#include "master/store/rocksdb_full_disk.h"
+#include "master/store/rocksdb_log_space.h"
 #include "master/store/rocksdb_store.h"
 
 namespace cairn::master::internal {
@@ -19,6 +21,8 @@ using ColumnFamilies = std::array<rocksdb::ColumnFamilyHandle*, kFamilyCount>;
 
 // Closes column families and database when it goes.
 struct OpenDatabase {
+  std::shared_ptr<FullDiskGuard> guard;
+  std::shared_ptr<LogSpace> log_space;
   std::unique_ptr<rocksdb::Env> env;  // rocksdb_integrity.h
   std::unique_ptr<rocksdb::DB> db;
   ColumnFamilies families{};

@@ -2,7 +2,6 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/filter_policy.h>
-#include <rocksdb/listener.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
@@ -29,6 +28,7 @@ namespace internal {
 
 OpenDatabase::~OpenDatabase() {
   if (db == nullptr) return;
+  guard->AllowWaiting(false);
   for (auto* family : families) {
     if (family != nullptr) db->DestroyColumnFamilyHandle(family);
   }
@@ -115,17 +115,6 @@ bool HasShortLivedKeys(Family family) {
          family == Family::kHolds || family == Family::kTrash;
 }
 
-// Before RocksDB 8.7, an atomic flush that ends while a soft error stands, or after a second error during a recovery, keeps its memory
-// tables for ever: no write succeeds again, and closing hangs. So there are no soft errors, and only the store starts a recovery.
-class FullDiskListener final : public rocksdb::EventListener {
- public:
-  void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* error) override {
-    // The compaction is tried again.
-    if (reason == rocksdb::BackgroundErrorReason::kCompaction && error->IsNoSpace()) *error = rocksdb::Status::OK();
-  }
-  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, rocksdb::Status, bool* automatic) override { *automatic = false; }
-};
-
 rocksdb::DBOptions DatabaseOptions(const RocksdbStoreOptions& options) {
   rocksdb::DBOptions db;
   db.create_if_missing = true;
@@ -145,9 +134,7 @@ rocksdb::DBOptions DatabaseOptions(const RocksdbStoreOptions& options) {
   db.stats_dump_period_sec = 0;
   db.stats_persist_period_sec = 0;
   db.avoid_unnecessary_blocking_io = true;
-  // The store retries itself with the next commit after a full disk.
   db.max_bgerror_resume_count = 0;
-  db.listeners.push_back(std::make_shared<FullDiskListener>());
   return db;
 }
 
@@ -290,9 +277,13 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
   CAIRN_ASSIGN_OR_RETURN(const DirectoryState state, InspectDirectory(options));
   CAIRN_RETURN_IF_ERROR(CheckWritable(options.directory));
   OpenDatabase database;
-  database.env = internal::NewEnvWithoutLinks(*RetryingRocksdbEnv());
+  database.guard = std::make_shared<internal::FullDiskGuard>(options.directory);
+  database.log_space = std::make_shared<internal::LogSpace>(database.guard->Wrap(RetryingRocksdbEnv()->GetFileSystem()), options.directory,
+                                                            options.write_buffer_bytes / 2);
+  database.env = internal::NewEnvWithoutLinks(database.log_space);
   rocksdb::DBOptions db_options = DatabaseOptions(options);
   db_options.env = database.env.get();
+  db_options.listeners.push_back(database.guard);
   if (state == DirectoryState::kDatabase) {
     std::vector<std::string> names;
     CAIRN_RETURN_IF_ERROR(ToStatus(rocksdb::DB::ListColumnFamilies(db_options, options.directory, &names),
@@ -327,6 +318,7 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
   database.default_family = handles[0];
   std::copy(handles.begin() + 1, handles.end(), database.families.begin());
   CAIRN_ASSIGN_OR_RETURN(const Uuid cluster, CheckIdentity(options, database));
+  database.guard->AllowWaiting(true);
   return internal::NewRocksdbStore(std::move(database), cluster, options.directory);
 }
 

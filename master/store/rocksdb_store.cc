@@ -5,8 +5,9 @@
 #include <sys/statvfs.h>
 
 #include <array>
-#include <atomic>
+#include <chrono>
 #include <filesystem>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -19,6 +20,10 @@
 
 namespace cairn::master::internal {
 namespace {
+
+constexpr std::chrono::milliseconds kPauseForTables{1};
+
+rocksdb::Status NoRoomForTables() { return rocksdb::Status::NoSpace("While writing a table"); }
 
 rocksdb::Slice ToSlice(std::string_view text) { return {text.data(), text.size()}; }
 std::string_view ToView(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
@@ -137,14 +142,14 @@ class RocksdbStore final : public MetaStore {
         CAIRN_RETURN_IF_ERROR(ToStatus(added, "collect changes for", directory_));
       }
     }
-    rocksdb::Status written = database_.db->Write(rocksdb::WriteOptions(), &batch);
-    if (written.IsNoSpace() && ResumeIfThereIsRoom()) written = database_.db->Write(rocksdb::WriteOptions(), &batch);
-    CAIRN_RETURN_IF_ERROR(ToStatus(written, "write to", directory_));
+    CAIRN_RETURN_IF_ERROR(ToStatus(Write(&batch), "write to", directory_));
     txn->Committed();
     return Status::Ok();
   }
 
   Status SyncLog() override {
+    // After a failed append to the log, RocksDB would end the process.
+    if (database_.guard->failed()) return {StatusCode::kIoError, "sync the log of the metadata store in " + directory_ + ": a write to it has failed"};
     const uint64_t sequence = database_.db->GetLatestSequenceNumber();
     CAIRN_RETURN_IF_ERROR(ToStatus(database_.db->SyncWAL(), "sync the log of", directory_));
     // Left to the kernel's writeback: a mark that lags, or that a full disk refuses, is still true.
@@ -153,12 +158,7 @@ class RocksdbStore final : public MetaStore {
     return Status::Ok();
   }
 
-  void Settle() override {
-    std::vector<rocksdb::ColumnFamilyHandle*> families(database_.families.begin(), database_.families.end());
-    rocksdb::FlushOptions options;
-    options.allow_write_stall = true;  // does not wait for compactions
-    (void)database_.db->Flush(options, families);
-  }
+  void Settle() override { (void)Flush(); }
 
   Status Checkpoint(const std::string& directory) override {
     std::error_code error;
@@ -179,6 +179,8 @@ class RocksdbStore final : public MetaStore {
                                         std::to_string(used_bytes() >> 10) + " KiB of the metadata; make room there"};
     }
     const uint64_t sequence = database_.db->GetLatestSequenceNumber();
+    // The checkpoint's own flush would wait for room.
+    if (const rocksdb::Status flushed = Flush(); flushed.IsNoSpace()) return ToStatus(flushed, "back up", directory_);
     rocksdb::Checkpoint* raw = nullptr;
     CAIRN_RETURN_IF_ERROR(
         ToStatus(rocksdb::Checkpoint::Create(database_.db.get(), &raw), "back up", directory_));
@@ -217,16 +219,36 @@ class RocksdbStore final : public MetaStore {
   }
 
  private:
-  // After a full disk RocksDB refuses every write until it is resumed, which flushes its memory tables.
-  bool ResumeIfThereIsRoom() {
-    rocksdb::DB& db = *database_.db;
-    // Without room for the rest of the log, the error would become fatal.
-    const auto has_room = [&] { return free_bytes() >= db.GetOptions().write_buffer_size; };
-    if (!has_room()) return false;
-    // Waits for flushes and compactions: one that failed during the recovery would block it for good.
-    (void)db.PauseBackgroundWork();
-    (void)db.ContinueBackgroundWork();
-    return has_room() && db.Resume().ok();
+  // NoSpace means that the batch may be tried again.
+  rocksdb::Status Write(rocksdb::WriteBatch* batch) {
+    const FullDiskGuard& guard = *database_.guard;
+    if (rocksdb::Status room = database_.log_space->Reserve(batch->GetDataSize()); !room.ok()) return room;
+    rocksdb::WriteOptions at_once;
+    at_once.no_slowdown = true;
+    rocksdb::Status status = database_.db->Write(at_once, batch);
+    if (status.IsIncomplete()) {  // flushes or compactions are behind
+      for (uint64_t stopped = 0; database_.db->GetIntProperty(rocksdb::DB::Properties::kIsWriteStopped, &stopped) && stopped != 0 && !guard.failed();) {
+        if (guard.waiting() || guard.compaction_lacks_room()) return NoRoomForTables();
+        std::this_thread::sleep_for(kPauseForTables);
+      }
+      status = database_.db->Write(rocksdb::WriteOptions(), batch);
+    }
+    return status.IsNoSpace() ? rocksdb::Status::IOError(status.getState()) : status;
+  }
+
+  // Does not wait for room: the flush goes on by itself.
+  rocksdb::Status Flush() {
+    const std::vector<rocksdb::ColumnFamilyHandle*> families(database_.families.begin(), database_.families.end());
+    rocksdb::FlushOptions options;
+    options.allow_write_stall = true;  // does not wait for compactions
+    options.wait = false;
+    rocksdb::Status status = database_.db->Flush(options, families);
+    const std::string& unflushed = rocksdb::DB::Properties::kNumImmutableMemTable;
+    for (uint64_t left = 0; database_.db->GetAggregatedIntProperty(unflushed, &left) && left != 0 && !database_.guard->failed();) {
+      if (database_.guard->waiting()) return NoRoomForTables();
+      std::this_thread::sleep_for(kPauseForTables);
+    }
+    return status;
   }
 
   // Constant after construction.

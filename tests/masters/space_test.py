@@ -58,10 +58,11 @@ def a_leader_with_a_full_disk_is_replaced(group: Cluster) -> None:
     handover = group.command("master", "handover", name)
     require(wait_until(lambda: attempt(*map(str, handover)).returncode == 0), f"{name} does not take over")
     file = group.mount("second", "-o", "hard", through=name) / "file"
-    for wal in disk.glob("meta/*.log"):  # RocksDB reserves space far beyond the end of its log
-        run("fallocate", "--punch-hole", f"--offset={wal.stat().st_size + (64 << 10)}", "--length=1G", wal)
-    run("mount", "-o", f"remount,size={shutil.disk_usage(disk).used + (1 << 20)}", disk)
-    fill(disk / "filler")
+    with group.paused(name):
+        for wal in disk.glob("meta/*.log"):  # the store reserves space far beyond the end of its log
+            run("fallocate", "--punch-hole", f"--offset={wal.stat().st_size + (64 << 10)}", "--length=1G", wal)
+        run("mount", "-o", f"remount,size={shutil.disk_usage(disk).used + (1 << 20)}", disk)
+        fill(disk / "filler")
     group.leader(other_than=name)
     churn(file, 1 << 20)
     require(wait_until(lambda: "No space left" in group.log(name)), f"{name} does not report its full disk")

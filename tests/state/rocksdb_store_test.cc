@@ -394,6 +394,89 @@ TEST(RocksdbStore, AFullDiskRefusesCommitsUntilThereIsSpaceAgain) {
     EXPECT_TRUE((*store)->Latest()->Get(Family::kInodes, NumberKey(i))) << i;
 }
 
+TEST(RocksdbStore, ALogFileWithoutRoomRefusesCommitsAndIsStillSynced) {
+  // The first record of a file, a later one, and one that begins the next file.
+  for (const int commits_before : {0, 1, 9}) {
+    SCOPED_TRACE(commits_before);
+    TempDir dir;
+    SmallDisk disk(dir.Sub("disk"));
+    if (!disk.mounted()) GTEST_SKIP() << "needs the right to mount a file system";
+    RocksdbStoreOptions options = At(dir.Sub("disk/m"));
+    options.write_buffer_bytes = 4 << 20;
+    auto store = OpenRocksdbStore(options);
+    ASSERT_TRUE(store.ok()) << store.status().ToString();
+    (*store)->Settle();
+    std::mt19937 random(1);
+    int acknowledged = 0;
+    {
+      MetaTxn txn((*store)->Latest());
+      const auto commit = [&](size_t bytes) {
+        txn.Put(Family::kInodes, NumberKey(acknowledged), Incompressible(bytes, random));
+        const Status status = (*store)->Commit(&txn);
+        acknowledged += status.ok() ? 1 : 0;
+        return status;
+      };
+      while (acknowledged < commits_before) ASSERT_TRUE(commit(200'000).ok());
+      std::ofstream(dir.Sub("disk/ballast")) << std::string((*store)->free_bytes(), 'b');
+      Status status;
+      while (status.ok()) status = commit(commits_before == 1 ? 3'000'000 : 200'000);
+      EXPECT_EQ(status.code(), StatusCode::kNoSpace) << status.ToString();
+      EXPECT_TRUE((*store)->SyncLog().ok());
+      (*store)->Settle();
+      fs::remove(dir.Sub("disk/ballast"));
+      CommitOnceThereIsRoom(**store, &txn);
+      EXPECT_TRUE((*store)->SyncLog().ok());
+    }
+    store->reset();
+    store = OpenRocksdbStore(options);
+    ASSERT_TRUE(store.ok()) << store.status().ToString();
+    for (int i = 0; i <= acknowledged; ++i) EXPECT_TRUE((*store)->Latest()->Get(Family::kInodes, NumberKey(i))) << i;
+  }
+}
+
+TEST(RocksdbStore, AFlushWithoutRoomHoldsUpNeitherCommitsNorABackupNorClosing) {
+  TempDir dir;
+  SmallDisk disk(dir.Sub("disk"));
+  if (!disk.mounted()) GTEST_SKIP() << "needs the right to mount a file system";
+  auto store = OpenRocksdbStore(At(dir.Sub("disk/m")));
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  {
+    MetaTxn txn((*store)->Latest());
+    std::mt19937 random(1);
+    txn.Put(Family::kInodes, NumberKey(0), Incompressible(200'000, random));
+    ASSERT_TRUE((*store)->Commit(&txn).ok());
+    std::ofstream(dir.Sub("disk/ballast")) << std::string((*store)->free_bytes(), 'b');
+    EXPECT_EQ((*store)->Checkpoint(dir.Sub("backup")).code(), StatusCode::kNoSpace);
+    txn.Put(Family::kInodes, NumberKey(1), "beside the flush");
+    EXPECT_EQ((*store)->Commit(&txn).code(), StatusCode::kNoSpace);
+    EXPECT_TRUE((*store)->SyncLog().ok());
+    (*store)->Settle();
+  }
+  store->reset();
+  fs::remove(dir.Sub("disk/ballast"));
+  store = OpenRocksdbStore(At(dir.Sub("disk/m")));
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  EXPECT_TRUE((*store)->Latest()->Get(Family::kInodes, NumberKey(0)));
+}
+
+TEST(RocksdbStore, ASyncAfterAFailedWriteIsAnError) {
+  TempDir dir;
+  auto store = OpenRocksdbStore(At(dir.Sub("m")));
+  ASSERT_TRUE(store.ok()) << store.status().ToString();
+  MetaTxn txn((*store)->Latest());
+  txn.Put(Family::kInodes, NumberKey(1), std::string(2 << 20, 'x'));
+  rlimit before{};
+  ASSERT_EQ(getrlimit(RLIMIT_FSIZE, &before), 0);
+  const rlimit small{1 << 20, before.rlim_max};
+  const auto handler = signal(SIGXFSZ, SIG_IGN);
+  ASSERT_EQ(setrlimit(RLIMIT_FSIZE, &small), 0);
+  const Status written = (*store)->Commit(&txn);
+  setrlimit(RLIMIT_FSIZE, &before);
+  signal(SIGXFSZ, handler);
+  EXPECT_EQ(written.code(), StatusCode::kIoError) << written.ToString();
+  EXPECT_EQ((*store)->SyncLog().code(), StatusCode::kIoError);
+}
+
 TEST(RocksdbStore, AFlushBesideACompactionWithoutRoomDoesNotStopItForGood) {
   TempDir dir;
   SmallDisk disk(dir.Sub("disk"));
