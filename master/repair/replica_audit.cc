@@ -44,6 +44,7 @@ constexpr int64_t kSurplusRetryNanos = 5 * kNanosPerSecond;
 constexpr int64_t kSurplusFirstNanos = kNanosPerSecond;
 constexpr int64_t kDiscardNanos = kNanosPerSecond / 5;  // conversions wait for the room
 constexpr int64_t kAskAgainNanos = kNanosPerSecond;
+constexpr const char* kBadBlock = "holds a block that failed its checksum";
 
 bool IsCarrier(const proto::ChunkRecord& record, ServerId server) {
   return std::find(record.carriers().begin(), record.carriers().end(), server.value()) !=
@@ -135,6 +136,9 @@ void ReplicaAudit::OnDiskFailed(ServerId server) {
 }
 
 void ReplicaAudit::OnSealed(ChunkId chunk, ServerId server, Epoch epoch) {
+  // A server takes writes beside a bad block, so its seal says nothing about that.
+  const ReplicaDifference* known = Find(chunk, server);
+  if (known != nullptr && known->condition == ReplicaCondition::kCorrupt) return Ask(chunk, server);
   Clear(chunk, server);
   const auto report = reports_.find(server);
   if (report == reports_.end()) return;
@@ -200,13 +204,16 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
   }
   deps_.forgotten.OnReplica(server, info, *record);
   // Its writer or its recovery looks after it, in an epoch above any tombstone; an abort would fence them.
-  if (record->state() != proto::CHUNK_SEALED) return;
+  if (record->state() != proto::CHUNK_SEALED) {
+    if (info.corrupt) Note(chunk, server, ReplicaCondition::kCorrupt, kBadBlock);  // which a writer need not meet
+    return;
+  }
   const Stamp sealed = FromProto(record->sealed());
   // A report is as old as its beginning, and answers to commands overtake it: what it says against a copy is asked again.
   if (reported && (info.accepted < sealed || Find(chunk, server) != nullptr)) return Ask(chunk, server);
   if (info.tombstone && !info.read_only) deps_.deletes.AbortStray(chunk, server);
   if (info.corrupt) {
-    Note(chunk, server, ReplicaCondition::kCorrupt, "holds a block that failed its checksum");
+    Note(chunk, server, ReplicaCondition::kCorrupt, kBadBlock);
   } else if (info.accepted == sealed) {
     // A holder does not know what a decoder found. The repair reads the fragment, and decides.
     const ReplicaDifference* known = Find(chunk, server);

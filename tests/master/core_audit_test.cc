@@ -191,6 +191,32 @@ TEST_P(CoreAuditTest, ALostReplicaAndADamagedOneAreRepairedAtOnce) {
   EXPECT_NE(history.find("sync of"), std::string::npos) << history;
 }
 
+// Seed 87324469: a server accepts and seals a write beside a bad block.
+TEST_P(CoreAuditTest, DamageThatIsToldWhileAChunkIsOpenIsRepairedAfterItsSeal) {
+  for (const bool in_answer : {false, true}) {
+    const proto::Reply created = a_->Create(kRoot, in_answer ? "answered" : "scrubbed");
+    const proto::ChunkLayout layout = created.entry().layout(0);
+    const ChunkId chunk(layout.chunk());
+    h_.Write(layout, 3, 1000);
+    const uint32_t damaged = h_.IndexOf(layout.members(1));
+    h_.replicas(damaged).all().at(chunk).corrupt = true;
+    if (in_answer) {
+      h_.core().parts().audit.Ask(chunk, ServerId(layout.members(1)));
+    } else {
+      auto message = std::make_shared<proto::ChunkserverMessage>();
+      message->mutable_damage()->set_chunk(layout.chunk());
+      h_.core().inbox().Push(ServerMessageEvent{h_.server(damaged).shared_from_this(), message});
+    }
+    h_.Settle();
+    proto::Request request;
+    *request.mutable_write_back()->add_commits() =
+        h_.SealCommit(created.entry().attr().inode(), created.leases(0).number(), layout, 3, 1000, proto::LEASE_NONE);
+    ASSERT_EQ(CodeOf(a_->Call(std::move(request))), StatusCode::kOk);
+    h_.Advance(3'000);
+    EXPECT_FALSE(h_.replicas(damaged).Find(chunk)->corrupt) << in_answer;
+  }
+}
+
 TEST_P(CoreAuditTest, ReplicasOfDeletedFilesAreErasedWhenTheirServerReports) {
   const auto [inode, layout] = h_.SealedFile(*a_, "f");
   const uint32_t away = h_.IndexOf(layout.members(2));
