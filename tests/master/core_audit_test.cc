@@ -3,10 +3,13 @@
 
 #include <algorithm>
 
+#include "master/chunks/forgotten_writes.h"
 #include "master/gc/erasure.h"
+#include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/repair/repair_manager.h"
 #include "master/repair/replica_audit.h"
+#include "master/state/chunks/adoption.h"
 #include "tests/master/core_fixture.h"
 
 namespace cairn::master {
@@ -442,6 +445,21 @@ TEST_P(CoreSurplusTest, ThatOfADeletedFileDoesNotWaitForAMemberThatIsDown) {
   h_.StartServer(outside_);
   h_.Advance(20'000);
   ASSERT_EQ(Record(layout_.chunk()).state(), proto::CHUNK_DELETING);
+  EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
+}
+
+TEST_P(CoreSurplusTest, ThatOfADeletedChunkStaysWhileARestoredFileMayAdoptIt) {
+  const ServerId down(Record(layout_.chunk()).members(0));
+  h_.StopServer(h_.IndexOf(down.value()));
+  ASSERT_EQ(CodeOf(a_->Unlink(kRoot, "f")), StatusCode::kOk);
+  h_.core().parts().pipeline.Write([](MetaTxn* txn) { BeginAdoption(txn, 1000); });
+  h_.core().parts().forgotten.OnJoinedSince(down);
+  h_.StartServer(outside_);
+  h_.Advance(20'000);
+  ASSERT_TRUE(AdoptionIsOpen(h_.core().txn()));
+  EXPECT_TRUE(h_.replicas(outside_).Find(chunk_));
+  h_.StartServer(h_.IndexOf(down.value()));
+  h_.Advance(60'000);
   EXPECT_FALSE(h_.replicas(outside_).Find(chunk_));
 }
 
