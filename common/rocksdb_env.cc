@@ -87,7 +87,8 @@ class RetryingFileSystem final : public rocksdb::FileSystemWrapper {
     if (status.ok()) *file = std::make_unique<RetryingWritableFile>(std::move(*file));
     return status;
   }
-  IOStatus ReuseWritableFile(const std::string& path, const std::string& from, const rocksdb::FileOptions& options,
+  IOStatus ReuseWritableFile(const std::string& path, const std::string& from,
+                             const rocksdb::FileOptions& options,
                              std::unique_ptr<rocksdb::FSWritableFile>* file, IODebugContext* debug) override {
     IOStatus status = Retry([&] { return target()->ReuseWritableFile(path, from, options, file, debug); });
     if (status.ok()) *file = std::make_unique<RetryingWritableFile>(std::move(*file));

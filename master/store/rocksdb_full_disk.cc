@@ -37,8 +37,8 @@ class FullDiskGuard::File final : public rocksdb::FSWritableFileOwnerWrapper {
   IOStatus Append(const rocksdb::Slice& data, const IOOptions& io, IODebugContext* debug) override {
     return guard_.Write(compaction_, [&] { return target()->Append(data, io, debug); });
   }
-  IOStatus Append(const rocksdb::Slice& data, const IOOptions& io, const rocksdb::DataVerificationInfo& /*checksum*/,
-                  IODebugContext* debug) override {
+  IOStatus Append(const rocksdb::Slice& data, const IOOptions& io,
+                  const rocksdb::DataVerificationInfo& /*checksum*/, IODebugContext* debug) override {
     return Append(data, io, debug);
   }
 
@@ -49,13 +49,16 @@ class FullDiskGuard::File final : public rocksdb::FSWritableFileOwnerWrapper {
 
 class FullDiskGuard::FileSystem final : public rocksdb::FileSystemWrapper {
  public:
-  FileSystem(const std::shared_ptr<rocksdb::FileSystem>& base, FullDiskGuard& guard) : FileSystemWrapper(base), guard_(guard) {}
+  FileSystem(const std::shared_ptr<rocksdb::FileSystem>& base, FullDiskGuard& guard)
+      : FileSystemWrapper(base), guard_(guard) {}
 
   const char* Name() const override { return "CairnFullDiskGuard"; }
-  IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options, WritableFile* file, IODebugContext* debug) override {
+  IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options, WritableFile* file,
+                           IODebugContext* debug) override {
     return Open(path, file, [&] { return target()->NewWritableFile(path, options, file, debug); });
   }
-  IOStatus ReuseWritableFile(const std::string& path, const std::string& from, const rocksdb::FileOptions& options, WritableFile* file,
+  IOStatus ReuseWritableFile(const std::string& path, const std::string& from,
+                             const rocksdb::FileOptions& options, WritableFile* file,
                              IODebugContext* debug) override {
     return Open(path, file, [&] { return target()->ReuseWritableFile(path, from, options, file, debug); });
   }
@@ -108,7 +111,8 @@ void FullDiskGuard::OnBackgroundError(rocksdb::BackgroundErrorReason reason, roc
   }
 }
 
-void FullDiskGuard::OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason /*reason*/, rocksdb::Status /*error*/, bool* automatic) {
+void FullDiskGuard::OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason /*reason*/, rocksdb::Status /*error*/,
+                                         bool* automatic) {
   *automatic = false;
 }
 

@@ -1,7 +1,8 @@
-// Keeps a full disk from becoming an error of RocksDB. Version 7.8 does not recover from one reliably: with atomic flush it
-// can hang for good, or end in an assertion.
+// Keeps a full disk from becoming an error of RocksDB. Version 7.8 does not recover from one reliably: with
+// atomic flush it can hang for good, or end in an assertion.
 //
-// A flush, the manifest and the log wait for room. A compaction fails, which frees its output, and is tried again.
+// A flush, the manifest and the log wait for room. A compaction fails, which frees its output, and is tried
+// again.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -36,7 +37,8 @@ class FullDiskGuard final : public rocksdb::EventListener {
   void OnTableFileCreationStarted(const rocksdb::TableFileCreationBriefInfo& info) override;
   void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
   void OnBackgroundError(rocksdb::BackgroundErrorReason reason, rocksdb::Status* error) override;
-  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason reason, rocksdb::Status error, bool* automatic) override;
+  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason reason, rocksdb::Status error,
+                            bool* automatic) override;
 
  private:
   class File;

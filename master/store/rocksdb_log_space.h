@@ -1,5 +1,6 @@
-// Allocates the disk space for a record of RocksDB's log before the record is written, so that a full disk refuses the batch. Once
-// RocksDB has it, the writer can only wait (FullDiskGuard). Any write may begin a new log file, so a spare one is kept ready.
+// Allocates the disk space for a record of RocksDB's log before the record is written, so that a full disk
+// refuses the batch. Once RocksDB has it, the writer can only wait (FullDiskGuard). Any write may begin a new
+// log file, so a spare one is kept ready.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -16,7 +17,8 @@ namespace cairn::master::internal {
 
 class LogSpace final : public rocksdb::FileSystemWrapper {
  public:
-  // A log file gets `ahead_bytes` more than it needs if the disk has them, so that deletes go on for a while on a full disk.
+  // A log file gets `ahead_bytes` more than it needs if the disk has them, so that deletes go on for a while
+  // on a full disk.
   LogSpace(const std::shared_ptr<rocksdb::FileSystem>& base, std::string directory, uint64_t ahead_bytes);
   ~LogSpace() override;
 
@@ -25,7 +27,8 @@ class LogSpace final : public rocksdb::FileSystemWrapper {
 
   const char* Name() const override { return "CairnLogSpace"; }
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
-                                    std::unique_ptr<rocksdb::FSWritableFile>* file, rocksdb::IODebugContext* debug) override;
+                                    std::unique_ptr<rocksdb::FSWritableFile>* file,
+                                    rocksdb::IODebugContext* debug) override;
 
  private:
   void CloseFiles() CAIRN_REQUIRES(mu_);

@@ -60,7 +60,8 @@ def a_leader_with_a_full_disk_is_replaced(group: Cluster) -> None:
     file = group.mount("second", "-o", "hard", through=name) / "file"
     with group.paused(name):
         for wal in disk.glob("meta/*.log"):  # the store reserves space far beyond the end of its log
-            run("fallocate", "--punch-hole", f"--offset={wal.stat().st_size + (64 << 10)}", "--length=1G", wal)
+            end = wal.stat().st_size + (64 << 10)
+            run("fallocate", "--punch-hole", f"--offset={end}", "--length=1G", wal)
         run("mount", "-o", f"remount,size={shutil.disk_usage(disk).used + (1 << 20)}", disk)
         fill(disk / "filler")
     group.leader(other_than=name)
