@@ -130,7 +130,7 @@ class FileData {
   // The master did not log it after all.
   virtual void CancelTruncation() = 0;
   // The master has logged the new size (shrinking) or growth is local: truncates the boundary chunk, drops
-  // what is beyond.
+  // what is beyond. A shrink that fails still sets the size, and ends writing under this lease (kLeaseLost).
   virtual Status Truncate(uint64_t size, TimeSpec now) = 0;
 
   virtual Status Flush() = 0;         // on W replicas, in memory

@@ -28,9 +28,9 @@ Status CheckWriteEnd(uint64_t offset, uint64_t length) {
 }  // namespace
 
 FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, net::BufferPool* pool,
-                       FileMonitor& monitor, FileShape& shape, ChangeListener& changes,
-                       const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget,
-                       CommitTracker& commits, WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places,
+                       FileMonitor& monitor, FileShape& shape, ChangeListener& changes, LeaseState& lease,
+                       LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget, CommitTracker& commits,
+                       WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places,
                        WriteFailures& failures, Announcer& announcer, SendWindow& window, StallClock& stalls,
                        AppendOrder& order)
     : options_(options),
@@ -218,8 +218,8 @@ void FileWriter::CancelTruncation() {
 }
 
 Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
-  CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
   if (size >= shape_.size()) {
+    CAIRN_RETURN_IF_ERROR(lease_.CheckWritable());
     shape_.EndShrink();
     if (size > shape_.size()) {
       CAIRN_RETURN_IF_ERROR(places_.KnowTail());
@@ -233,12 +233,8 @@ Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
   const uint64_t rest = size % shape_.chunk_bytes();
   shape_.CountShrink();
   shape_.BeginShrink(boundary + (rest != 0 ? 1 : 0));  // also while the layout is asked for
-  if (rest != 0) {
-    if (const Status known = places_.PlaceForChange(boundary); !known.ok()) {
-      shape_.EndShrink();
-      return known;
-    }
-  }
+  if (const Status ready = rest == 0 ? lease_.CheckWritable() : places_.PlaceForChange(boundary); !ready.ok())
+    return GiveUpShrinking(size, ready);
   buffer_.LogRun();
   order_.OnTruncated(size);
   const uint64_t first_gone = rest == 0 ? boundary : boundary + 1;
@@ -263,6 +259,16 @@ Status FileWriter::Truncate(uint64_t size, TimeSpec now) {
   ticker_.ArmIfActive();
   monitor_.NotifyAll();
   return Status::Ok();
+}
+
+// The master has dropped chunks that are still known here, so writing cannot go on. It may yet accept a
+// commit of this lease, and the old size in it would extend the file with zeros.
+Status FileWriter::GiveUpShrinking(uint64_t size, const Status& why) {
+  shape_.EndShrink();
+  if (!lease_.writing()) return why;
+  commits_.SetRecordedSize(size);
+  lease_.Lose(why);
+  return lease_.lost();
 }
 
 uint64_t FileWriter::WriteStaged(uint64_t offset, const std::shared_ptr<StagedPiece>& piece, TimeSpec now) {

@@ -37,7 +37,7 @@ inline constexpr uint64_t kWholeAppendBytes = kSlotBytes + kBlockBytes;
 class FileWriter {
  public:
   FileWriter(const FileDataOptions& options, DataCounters& counters, net::BufferPool* pool,
-             FileMonitor& monitor, FileShape& shape, ChangeListener& changes, const LeaseState& lease,
+             FileMonitor& monitor, FileShape& shape, ChangeListener& changes, LeaseState& lease,
              LayoutCache& layout, ChunkTable& chunks, WriteBudget& budget, CommitTracker& commits,
              WriteTicker& ticker, WriteBuffer& buffer, PlaceTracker& places, WriteFailures& failures,
              Announcer& announcer, SendWindow& window, StallClock& stalls, AppendOrder& order);
@@ -71,6 +71,7 @@ class FileWriter {
   Status WaitForRoom(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   Status AdmitWrite(uint64_t bytes) CAIRN_REQUIRES(FileRole::kLock);
   Status OpenChunkToCut(uint64_t size) CAIRN_REQUIRES(FileRole::kLock);
+  Status GiveUpShrinking(uint64_t size, const Status& why) CAIRN_REQUIRES(FileRole::kLock);
   // Precondition: `offset` lies within the file. May release the lock meanwhile.
   Status ZeroRange(uint64_t offset, uint64_t length) CAIRN_REQUIRES(FileRole::kLock);
   void Touch(TimeSpec now) CAIRN_REQUIRES(FileRole::kLock);
@@ -82,7 +83,7 @@ class FileWriter {
   FileMonitor& monitor_;
   FileShape& shape_;
   ChangeListener& changes_;
-  const LeaseState& lease_;
+  LeaseState& lease_;
   LayoutCache& layout_;
   ChunkTable& chunks_;
   WriteBudget& budget_;

@@ -181,7 +181,8 @@ void Membership::OnReconfigureAnswer(ChunkId id, Epoch asked, const Result<Chunk
       false;  // also when it was sealed meanwhile after all: its next writer may need help, too
   if (chunk->writer == nullptr) return;
   if (!place.ok()) {
-    if (EndsLease(place.code())) return lease_.Lose(place.status());
+    // This writer's own truncation may have removed the chunk. If not, the next request gets the same answer.
+    if (EndsLease(place.code()) && chunk->index < shape_.shrinking_from()) return lease_.Lose(place.status());
     chunk->master_status = place.status();
     chunk->retry_at_ns = monitor_.Now() + MasterRetryNanos(chunks_.unconfirmed_chunks());
   } else if (place->config.epoch <= chunk->writer->config().epoch) {

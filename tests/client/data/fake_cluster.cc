@@ -98,6 +98,7 @@ Result<ChunkPlace> FakeMaster::ChunkTrouble(InodeId, ChunkId chunk, Epoch epoch,
                                             const std::vector<MemberFailure>& members,
                                             bool need_replacement) {
   std::unique_lock lock(mu_);
+  if (need_replacement) ++replacements_;
   bool take_back = false;
   for (const MemberFailure& member : members) {
     take_back = take_back || member.status.ok();
@@ -115,7 +116,7 @@ Result<ChunkPlace> FakeMaster::ChunkTrouble(InodeId, ChunkId chunk, Epoch epoch,
     if (place.config.epoch > epoch) return place;
     return ReconfigureLocked(place);
   }
-  return Status(StatusCode::kUnknownChunk, "no such chunk");
+  return Status(StatusCode::kLeaseLost, "the chunk is not part of the file any more");
 }
 
 Result<ChunkPlace> FakeMaster::TakeBackLocked(std::unique_lock<std::mutex>& lock, ChunkPlace& place, Epoch epoch) {

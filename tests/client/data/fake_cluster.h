@@ -62,6 +62,7 @@ class FakeMaster final : public MasterPort {
   std::vector<MemberFailure> Reports();
   int announces() { return Count(announces_); }
   int layouts() { return Count(layouts_); }
+  int replacements() { return Count(replacements_); }  // requests for them
 
  private:
   void LayoutAnswered(std::unique_lock<std::mutex>& lock);
@@ -91,6 +92,7 @@ class FakeMaster final : public MasterPort {
   std::condition_variable let_go_;
   int announces_ = 0;
   int layouts_ = 0;
+  int replacements_ = 0;
   std::function<void()> after_layout_;
 };
 
