@@ -2,7 +2,8 @@
 
 #include <algorithm>
 #include <cstring>
-#include <vector>
+#include <memory>
+#include <span>
 
 #include "cli/copy/interruption.h"
 
@@ -26,6 +27,19 @@ bool MayEndInHole(std::span<const std::byte> block) { return AllZero(block.last(
 uint64_t StepOf(Meters meters, uint64_t most) {
   return meters.throttle == nullptr ? most : meters.throttle->StepBytes(most);
 }
+
+// Not cleared: for a small file that would be a third of the work.
+class Block {
+ public:
+  explicit Block(Meters meters)
+      : size_(StepOf(meters, kCopyBlockBytes)), bytes_(std::make_unique_for_overwrite<std::byte[]>(size_)) {}
+
+  std::span<std::byte> span() const { return {bytes_.get(), size_}; }
+
+ private:
+  const size_t size_;
+  const std::unique_ptr<std::byte[]> bytes_;
+};
 
 void Advance(Meters meters, uint64_t covered_bytes, uint64_t moved_bytes) {
   if (meters.progress != nullptr) meters.progress->AddBytes(covered_bytes);
@@ -85,11 +99,12 @@ Result<bool> CopyOnServers(Reader& reader, const client::Attributes& source, Wri
 Status CopyThroughBuffer(Reader& reader, const client::Attributes& source, Writer& writer, uint64_t* at,
                          Meters meters) {
   const bool sparse = source.blocks_512 < source.size / 512;
-  std::vector<std::byte> buffer(StepOf(meters, kCopyBlockBytes));
+  const Block block(meters);
+  const std::span buffer = block.span();
   do {
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const size_t got, reader.Read(*at, buffer));
-    CAIRN_ASSIGN_OR_RETURN(const uint64_t written, WriteNonZero(writer, *at, std::span(buffer).first(got),
+    CAIRN_ASSIGN_OR_RETURN(const uint64_t written, WriteNonZero(writer, *at, buffer.first(got),
                                                                 sparse ? kSparseHoleBytes : kDenseHoleBytes));
     *at += got;
     Advance(meters, got, sparse ? written : got);
@@ -111,11 +126,12 @@ Result<uint64_t> CopySparse(Reader& reader, Writer& writer, uint64_t start, Mete
 }
 
 Status CopyDense(Reader& reader, Writer& writer, Meters meters) {
-  std::vector<std::byte> buffer(StepOf(meters, kCopyBlockBytes));
+  const Block block(meters);
+  const std::span buffer = block.span();
   for (uint64_t at = 0;; at += buffer.size()) {
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const size_t got, reader.Read(at, buffer));
-    CAIRN_RETURN_IF_ERROR(writer.Write(at, std::span(buffer).first(got)));
+    CAIRN_RETURN_IF_ERROR(writer.Write(at, buffer.first(got)));
     Advance(meters, got, got);
     if (got < buffer.size()) return Status::Ok();
   }
@@ -126,7 +142,8 @@ Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters, 
     if (unread != nullptr) *unread = result.status();
     return result;
   };
-  std::vector<std::byte> a(StepOf(meters, kCopyBlockBytes)), b(a.size());
+  const Block block_a(meters), block_b(meters);
+  const std::span a = block_a.span(), b = block_b.span();
   for (uint64_t at = 0;;) {
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const size_t got_a, first.Read(at, a));
