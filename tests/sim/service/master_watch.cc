@@ -174,13 +174,19 @@ void MasterWatch::CheckQuota() {
     if (session.unclaimed && writes) absent_writers_.insert(id);
     credit_forgotten_ |= session.courtesy && (session.unclaimed || (unknown && writes));
   }
+  // Nor does it know the credit of a lease that ended before its term, and whose recovery is still to come.
+  master::TestMaster& core = *cluster_.masters.core();
+  if (std::exchange(quota_checked_in_, core.incarnation()) != core.incarnation()) {
+    credit_forgotten_ |=
+        std::ranges::any_of(master::AllWriteLeases(core.txn(), {}, SIZE_MAX), &master::WriteLease::vanished);
+  }
   if (credit_forgotten_) return;
-  const auto quota = master::LoadQuota(cluster_.masters.core()->txn(), kRootInode);
+  const auto quota = master::LoadQuota(core.txn(), kRootInode);
   if (!quota) return;
   // A deleted file stops counting with its last hold, and counts again if somebody has opened it meanwhile.
   uint64_t deleted_bytes = 0;
-  for (const InodeId orphan : master::Orphans(cluster_.masters.core()->txn(), {}, SIZE_MAX)) {
-    if (const auto charge = master::LoadCharge(cluster_.masters.core()->txn(), orphan))
+  for (const InodeId orphan : master::Orphans(core.txn(), {}, SIZE_MAX)) {
+    if (const auto charge = master::LoadCharge(core.txn(), orphan))
       deleted_bytes += charge->usage[master::Usage::kAllocated];
   }
   if (quota->used().bytes > quota->limit.bytes + deleted_bytes)

@@ -40,6 +40,7 @@ class MasterWatch {
   bool credit_forgotten_ = false;
   bool credit_was_unknown_ = false;     // at the previous check
   std::set<SessionId> absent_writers_;  // likewise
+  uint64_t quota_checked_in_ = 0;       // an incarnation of the master
   Cluster& cluster_;
   World& world_;
   std::map<NodeId, SessionId> sessions_;
