@@ -50,8 +50,10 @@ bool ProcessGone(pid_t pid) {
   return state == 0 || state == 'Z';
 }
 
+// Forced: a thread of a killed mount that invalidates a dirty page waits for its own process, and so keeps the
+// connection open and the mount's users waiting.
 void LazyUnmount(const std::string& mountpoint) {
-  if (umount2(mountpoint.c_str(), MNT_DETACH) == 0 || errno == EINVAL || errno == ENOENT) return;
+  if (umount2(mountpoint.c_str(), MNT_FORCE | MNT_DETACH) == 0 || errno == EINVAL || errno == ENOENT) return;
   RunProgram({"fusermount3", "-u", "-z", mountpoint});
 }
 

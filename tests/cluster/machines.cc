@@ -500,8 +500,8 @@ std::string Machines::Mount(const std::string& name, const std::string& options)
 void Machines::KillMount(const std::string& name) {
   Node& node = Of(name);
   if (node.pid > 0) kill(node.pid, SIGKILL);
+  umount2(node.mountpoint.c_str(), MNT_FORCE | MNT_DETACH);  // or a thread may stay in the kernel, unreaped
   Reap(node);
-  umount2(node.mountpoint.c_str(), MNT_DETACH);
   node.mountpoint.clear();
 }
 
