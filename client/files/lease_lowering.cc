@@ -148,7 +148,10 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
     item->still_open = file->handles > 0;
     appends = file->appends.call_lease != 0;
   }
-  if (item->still_open && keep != LeaseKind::kNone && (only_if_idle || appends)) {  // opened again just now
+  // If the entry was dropped since it was listed, the lease belongs to its successor, which has the data.
+  const bool dropped = files_->Find(file->inode) != file;
+  const bool opened_again = item->still_open && keep != LeaseKind::kNone && (only_if_idle || appends);
+  if (dropped || opened_again) {
     EndTransition(*file);
     return false;
   }

@@ -29,14 +29,20 @@ void WrittenFileSet::Mark(const FilePtr& file, bool unsynced) {
 void WrittenFileSet::Forget(OpenFile& file) {
   MutexLock lock(mu_);
   MutexLock file_lock(file.mu);
-  by_inode_.erase(file.inode);
+  Erase(file);
   file.written = false;
 }
 
 void WrittenFileSet::ForgetIfCommitted(OpenFile& file) {
   MutexLock lock(mu_);
   MutexLock file_lock(file.mu);
-  if (!file.written) by_inode_.erase(file.inode);
+  if (!file.written) Erase(file);
+}
+
+// Not by inode alone: the file may have been closed and opened anew.
+void WrittenFileSet::Erase(const OpenFile& file) {
+  const auto found = by_inode_.find(file.inode);
+  if (found != by_inode_.end() && found->second.get() == &file) by_inode_.erase(found);
 }
 
 void WrittenFileSet::Clear() {

@@ -41,6 +41,7 @@ class WrittenFileSet {
   void InheritLoss(InodeId inode);
 
  private:
+  void Erase(const OpenFile& file) CAIRN_REQUIRES(mu_);
   void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_) CAIRN_REQUIRES(file.mu);
 
   Mutex mu_;

@@ -64,6 +64,7 @@ class ClientTest : public ::testing::Test {
     parts.clock = clock_in_use;
     parts.idle_lease_ms = idle_lease_ms;
     parts.write_back_ms = write_back_ms;
+    parts.write_back_files = write_back_files;
     parts.lock_hold_back_ms = lock_hold_back_ms;
     parts.burst_us = burst_us;
     parts.burst_gap_us = burst_gap_us;
@@ -86,6 +87,7 @@ class ClientTest : public ::testing::Test {
   int64_t burst_gap_us = 0;
   AccessTimes access_times = AccessTimes::kNever;  // before Connect
   int64_t access_times_ms = 10'000;
+  size_t write_back_files = ClientParts().write_back_files;  // before Connect
   ManualClock clock;
   const Clock* clock_in_use = &clock;  // before Connect
   Replicas replicas;

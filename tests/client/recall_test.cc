@@ -1,5 +1,7 @@
 // Leases that are recalled: what is flushed, what the kernel is told, in which order, and that nothing
 // deadlocks.
+#include <atomic>
+#include <future>
 #include <thread>
 
 #include "client/interrupt.h"
@@ -270,6 +272,41 @@ TEST_F(RecallTest, AWriteLeaseThatCameWithoutTheSizeIsReleasedUnasked) {
   EXPECT_TRUE(client->Write(created->handle, 0, Bytes("x")).ok());
   EXPECT_TRUE(client->Close(created->handle).ok());
   EXPECT_EQ(replicas.files[inode], "x");
+}
+
+// Leases are returned from a list of open files. Meanwhile a file on it is closed, and opened for writing.
+TEST_F(RecallTest, ALeaseIsNotReturnedWithoutWhatWasWrittenAfterReopening) {
+  const InodeId before(master.AddFile(1, "before")), after(master.AddFile(1, "after"));
+  std::promise<void> go_on;
+  std::atomic<bool> sealing{false};
+  replicas.before_seal = [&](uint64_t) {
+    if (!sealing.exchange(true)) go_on.get_future().wait();
+  };
+  write_back_files = 1;
+  auto client = Connect();
+  std::map<InodeId, Handle> handles;  // one of the two follows the slow file on the list
+  handles[before] = client->Open(root, before, {.read = true}).value();
+  ASSERT_TRUE(client->Create(root, kRoot, "slow", {}, {.write = true}).ok());
+  handles[after] = client->Open(root, after, {.read = true}).value();
+  {
+    const InterruptScope scope([&] { return sealing.load(); });
+    client->Suspend();
+  }
+  client->Resume();
+  for (auto& [inode, handle] : handles) {
+    EXPECT_TRUE(client->Close(handle).ok());
+    handle = client->Open(root, inode, {.write = true}).value();
+    EXPECT_TRUE(client->Write(handle, 0, Bytes("hello")).ok());
+  }
+  go_on.set_value();
+  client->Suspend();
+  client->Resume();
+
+  for (const auto& [inode, handle] : handles) {
+    EXPECT_EQ(replicas.CountOf("seal " + ToString(inode)), 1);
+    EXPECT_TRUE(client->Close(handle).ok());
+    EXPECT_EQ(client->GetAttr(root, inode).value().attr.size, 5u);
+  }
 }
 
 TEST_F(RecallTest, ARepeatedRecallIsAnsweredAgainWithTheSameCommit) {
