@@ -44,10 +44,10 @@ def grow(top, dice, flags, user):
         elif user:
             path.chmod(info.st_mode & 0o777 | 0o700)
     if "--size-only" in flags:  # whichever name comes first decides if linked names get a same-sized old copy
-        linked_sizes = {path.lstat().st_size for part in ("one", "two") for path in below(top / part)
-                        if path.is_file() and path.lstat().st_nlink > 1}
+        linked = {path.relative_to(top / part) for part in ("one", "two") for path in below(top / part)
+                  if path.is_file() and path.lstat().st_nlink > 1}
         for path in below(top / "copy"):
-            if stat.S_ISREG(path.lstat().st_mode) and path.lstat().st_size in linked_sizes:
+            if stat.S_ISREG(path.lstat().st_mode) and path.relative_to(top / "copy") in linked:
                 folder = path.parent.stat()
                 path.unlink()
                 os.utime(path.parent, ns=(folder.st_atime_ns, folder.st_mtime_ns))
