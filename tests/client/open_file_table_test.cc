@@ -73,5 +73,19 @@ TEST_F(OpenFileTableTest, AClosedFileStaysUntilWriteBackIsDoneWithIt) {
   EXPECT_EQ(table.Find(inode), nullptr);
 }
 
+TEST_F(OpenFileTableTest, ADroppedEntryDoesNotTakeItsSuccessorFromWriteBack) {
+  const FilePtr dropped = Open();
+  ASSERT_TRUE(table.Release(*dropped).last);
+  table.DropIfUnused(dropped);
+  const FilePtr successor = Open();
+  ASSERT_NE(successor, dropped);
+  written.Mark(successor);
+
+  written.ForgetIfCommitted(*dropped);
+  EXPECT_EQ(written.Files(), std::vector{successor});
+  written.Forget(*dropped);
+  EXPECT_EQ(written.Files(), std::vector{successor});
+}
+
 }  // namespace
 }  // namespace cairn::client::testing

@@ -62,6 +62,11 @@ void FakeMaster::AfterLayout(std::function<void()> then) {
   after_layout_ = std::move(then);
 }
 
+void FakeMaster::RefuseLayout(Status status) {
+  std::lock_guard lock(mu_);
+  refuse_layout_ = std::move(status);
+}
+
 void FakeMaster::LayoutAnswered(std::unique_lock<std::mutex>& lock) {
   const std::function<void()> then = std::exchange(after_layout_, nullptr);
   lock.unlock();
@@ -71,6 +76,7 @@ void FakeMaster::LayoutAnswered(std::unique_lock<std::mutex>& lock) {
 Result<std::vector<ChunkPlace>> FakeMaster::Layout(InodeId, uint64_t first, uint32_t count) {
   std::unique_lock lock(mu_);
   ++layouts_;
+  if (!refuse_layout_.ok()) return refuse_layout_;
   std::vector<ChunkPlace> places;
   for (auto it = chunks_.lower_bound(first); it != chunks_.end() && it->first < first + count; ++it) {
     places.push_back(it->second);

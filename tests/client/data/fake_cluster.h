@@ -56,6 +56,7 @@ class FakeMaster final : public MasterPort {
   void Shorten(uint64_t index, uint64_t length);
 
   void RefuseAnnounce(Status status);
+  void RefuseLayout(Status status);
   void EndLease();  // from now on: kLeaseLost
   std::vector<ChunkPlace> Chunks();
   ChunkPlace Chunk(uint64_t index);
@@ -84,6 +85,7 @@ class FakeMaster final : public MasterPort {
   uint64_t next_epoch_ = 10;
   uint64_t next_chunk_;
   Status refuse_announce_;
+  Status refuse_layout_;
   bool lease_ended_ = false;
   std::vector<MemberFailure> reports_;
   std::vector<ServerId> taken_back_;

@@ -83,5 +83,23 @@ TEST_F(ShrinkTest, AWriterThatCannotGoOnDoesNotCommitTheOldSize) {
   EXPECT_EQ(file_->TakeCommit().size, std::nullopt);
 }
 
+TEST_F(ShrinkTest, AFailedLookupOfTheLastChunkKeepsTheSmallerSize) {
+  constexpr uint64_t kSmaller = kSize + 100;  // in a hole, so that the chunk stays sealed
+  ASSERT_EQ(cluster_.Release(*file_).ToString(), "ok");
+  const std::unique_ptr<FileData> file = cluster_.NewFile();
+  cluster_.OpenForWriting(*file, 3 * kChunk);
+  ASSERT_TRUE(file->TruncationSeq(kSmaller).ok());
+  cluster_.master().Shrink(kSmaller, kChunk);
+  // A failed read makes the client forget where the chunk is.
+  cluster_.master().RefuseLayout({StatusCode::kInvalidArgument, "refused"});
+  for (int number = 1; number <= 3; ++number) cluster_.Kill(number);
+  std::vector<std::byte> bytes(10);
+  ASSERT_EQ(file->Read(kChunk, bytes).status().message(), "refused");
+
+  EXPECT_EQ(file->Truncate(kSmaller, kNow).code(), StatusCode::kLeaseLost);
+  EXPECT_EQ(file->Size(), kSmaller);
+  EXPECT_EQ(file->TakeCommit().size, std::nullopt);
+}
+
 }  // namespace
 }  // namespace cairn::client
