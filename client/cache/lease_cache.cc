@@ -73,7 +73,7 @@ std::optional<NodeView> LeaseCache::Peek(InodeId inode) {
 
 NodeView LeaseCache::ViewLocked(const Node& node) const {
   const int64_t left_ns = std::max<int64_t>(0, valid_until_ns_() - clock_->NowNanos());
-  NodeView view{node.lease, node.attr, node.parent, node.has_xattrs, node.recalled ? 0 : left_ns, node.absent_xattrs, node.credit_bytes};
+  NodeView view{node.lease, node.attr, node.has_xattrs, node.recalled ? 0 : left_ns, node.absent_xattrs, node.credit_bytes};
   if (node.accessed) view.attr.atime = std::max(view.attr.atime, *node.accessed);
   return view;
 }
@@ -92,6 +92,18 @@ void LeaseCache::BeginChange(InodeId parent, const std::string& name) {
 void LeaseCache::EndChange(InodeId parent, const std::string& name) {
   std::lock_guard lock(mu_);
   changing_.erase(changing_.find({parent, name}));
+}
+
+bool LeaseCache::ChangingLocked(InodeId directory) const {
+  const auto changing = changing_.lower_bound({directory, ""});
+  return changing != changing_.end() && changing->first == directory;
+}
+
+InodeId LeaseCache::ParentOf(InodeId directory) {
+  std::lock_guard lock(mu_);
+  const Node* node = UsableLocked(directory);
+  if (node == nullptr || !node->has_attr || node->doubtful || ChangingLocked(node->parent)) return {};
+  return node->parent;
 }
 
 LeaseCache::Name LeaseCache::FindName(InodeId parent, const std::string& name, InodeId* child) {
@@ -172,8 +184,7 @@ void LeaseCache::EndAhead(InodeId directory, uint32_t unused) {
 
 std::optional<ListingPage> LeaseCache::List(InodeId directory, uint64_t cursor, size_t max) {
   std::lock_guard lock(mu_);
-  const auto changing = changing_.lower_bound({directory, ""});
-  if (changing != changing_.end() && changing->first == directory) return std::nullopt;
+  if (ChangingLocked(directory)) return std::nullopt;
   Node* node = UsableLocked(directory);
   if (node == nullptr || node->directory == nullptr) return std::nullopt;
   const Directory& dir = *node->directory;

@@ -56,7 +56,6 @@ struct HeldLease {
 struct NodeView {
   HeldLease lease;
   Attributes attr;
-  InodeId parent;  // directories
   bool has_xattrs = true;
   int64_t valid_ns = 0;  // how long the kernel may keep attr
   AbsentXattrs absent_xattrs;
@@ -97,6 +96,8 @@ class LeaseCache {
   // nothing from the sender, so other clients may see the change before the reply is here.
   void BeginChange(InodeId parent, const std::string& name);
   void EndChange(InodeId parent, const std::string& name);
+  // Zero if unknown, and while this client changes a name in that parent: the directory may be what moves.
+  InodeId ParentOf(InodeId directory);
   std::optional<std::string> SymlinkTarget(InodeId inode);
   // The layout that came with the lease `number`; empty when none did.
   std::vector<ChunkPlace> Layout(InodeId inode, uint64_t number);
@@ -245,6 +246,7 @@ class LeaseCache {
   };
 
   bool ValidLocked() const { return clock_->NowNanos() < valid_until_ns_(); }
+  bool ChangingLocked(InodeId directory) const;
   NodeView ViewLocked(const Node& node) const;
   Node* UsableLocked(InodeId inode);  // valid now; becomes the youngest
   Node* HeldLocked(InodeId inode);    // whatever the clock says

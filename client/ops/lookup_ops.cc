@@ -60,7 +60,7 @@ Result<std::string> LookupOps::ReadLink(const Caller& caller, InodeId inode) {
 }
 
 Result<InodeId> LookupOps::ParentOf(const Caller& caller, InodeId directory) {
-  if (const auto view = cache_->Find(directory); view && view->parent) return view->parent;
+  if (const InodeId cached = cache_->ParentOf(directory)) return cached;
   proto::Request request;
   request.mutable_get_attr()->set_inode(directory.value());
   request.mutable_get_attr()->set_want_lease(true);

@@ -28,6 +28,19 @@ TEST_F(RoundTrips, ANameThatThisClientIsChangingIsNotTakenFromTheCache) {
   remover.join();
 }
 
+TEST_F(RoundTrips, TheParentOfADirectoryThatIsBeingMovedHereIsNotTakenFromTheCache) {
+  const InodeId moved(master.AddDirectory(1, "moved")), target(master.AddDirectory(1, "target"));
+  auto client = Connect();
+  ASSERT_EQ(client->ParentOf(root, moved).value(), kRoot);
+  ASSERT_EQ(Cost([&] { (void)client->ParentOf(root, moved); }), 0);
+  master.Hold(proto::Request::kRename);
+  std::thread mover([&] { EXPECT_TRUE(client->Rename(root, kRoot, "moved", target, "moved", 0).ok()); });
+  EXPECT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
+  EXPECT_GT(Cost([&] { (void)client->ParentOf(root, moved); }), 0);
+  master.ReleaseHeld();
+  mover.join();
+}
+
 TEST_F(RoundTrips, AFirstLookupIsOneAndUnderTheLeaseNone) {
   const InodeId file(master.AddFile(1, "a"));
   auto client = Connect();
