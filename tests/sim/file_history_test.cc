@@ -72,6 +72,20 @@ TEST_F(FileHistoryTest, TwoPowerCutsExcuseAllButSyncedWrites) {
   EXPECT_THAT(Sees(old), HasSubstr("instead of the synced"));
 }
 
+TEST_F(FileHistoryTest, ASyncComesTooLateForWhatALostClientWroteBeforeItsReplay) {
+  const FileChange& old = Acknowledged();
+  timeline_.OnMasterForgot();
+  Acknowledged();
+  timeline_.OnMasterRecovering();
+  timeline_.OnClientLost();
+  history_.OnSynced(timeline_.Now(), {});
+  EXPECT_EQ(Sees(old), "");
+
+  Acknowledged();
+  history_.OnSynced(timeline_.Now(), {});
+  EXPECT_THAT(Sees(old), HasSubstr("instead of the synced"));
+}
+
 TEST_F(FileHistoryTest, ATruncationTakesBytesAndSizeAway) {
   const FileChange& old = Acknowledged();
   Acknowledged(Kind::kTruncate);

@@ -39,7 +39,10 @@ class Timeline {
     LookAtTail();
   }
   // The master still waits for what clients bring back.
-  void OnMasterRecovering() { recovering_ms_ = world_.now(); }
+  void OnMasterRecovering() {
+    recovering_ms_ = world_.now();
+    recovering_ = now_ + 1;
+  }
   // It died, or its session ended or lapsed.
   void OnClientLost() {
     client_lost_ms_ = world_.now();
@@ -48,8 +51,11 @@ class Timeline {
 
   // W is at least two, so one server that forgets loses nothing.
   bool MayLose() const { return servers_forgot_ >= 2 || tail_lost_; }
-  // Whether a change that began then may be lost by now, so that a sync would come too late.
-  bool MayHaveLost(Tick began) const { return MayLose() && began < std::max(server_forgot_, master_forgot_); }
+  // Whether a change that began then may be lost by now, so that a sync would come too late. Until the
+  // replay, clients go on writing to chunks that the master has forgotten.
+  bool MayHaveLost(Tick began) const {
+    return MayLose() && began < std::max({server_forgot_, master_forgot_, tail_lost_ ? recovering_ : 0});
+  }
   // Or so shortly before that the client may not have known.
   bool ClientLostSince(int64_t ms) const { return client_lost_ms_ && *client_lost_ms_ > ms - kTailMs; }
   bool ServerForgot() const { return servers_forgot_ > 0; }
@@ -75,6 +81,7 @@ class Timeline {
   int servers_forgot_ = 0;
   Tick server_forgot_ = 0;
   Tick master_forgot_ = 0;
+  Tick recovering_ = 0;
   std::optional<int64_t> master_forgot_ms_;
   std::optional<int64_t> recovering_ms_;
   std::optional<int64_t> client_lost_ms_;
