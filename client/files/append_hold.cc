@@ -79,6 +79,10 @@ Status AppendPiece::CheckContinues(uint64_t offset) {
     if (file_.appends.call != call_ || file_.appends.call_end == offset) return Status::Ok();
   }
   if (!origin_->CallIsCertain()) return Status::Ok();
+  return AppendWasCutShort();
+}
+
+Status AppendWasCutShort() {
   return {StatusCode::kIoError,
           "an append was cut short: it stalled or lost its lease, and the end of the file "
           "moved meanwhile; the file holds the first part of the record"};

@@ -52,4 +52,6 @@ void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::fu
 // Whether a recall is waiting for a call now. Never blocks, and may therefore miss it; ask repeatedly.
 bool RecallAwaitsAppend(OpenFile& file);
 
+Status AppendWasCutShort();
+
 }  // namespace cairn::client

@@ -66,16 +66,17 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
 if (append) file.turn.OnAppendOrLock();
 file.turn.OnWrite(std::chrono::steady_clock::now() - file.left); }
 RequestedWrite write{.offset = *offset, .length = data.size(), .append = append};
-  if (origin == nullptr) return TryWrite(handle, offset, data, write, /*unchecked=*/false).status();
+  size_t done = 0;
+  if (origin == nullptr) return TryWrite(handle, offset, data, &done, write, /*unchecked=*/false).status();
   if (!NeedsPlacement(handle, write, cache_->Lease(handle.file->inode))) {
-    CAIRN_ASSIGN_OR_RETURN(const bool written, TryWrite(handle, offset, data, write, /*unchecked=*/!append));
+    CAIRN_ASSIGN_OR_RETURN(const bool written, TryWrite(handle, offset, data, &done, write, /*unchecked=*/!append));
     if (written) return Status::Ok();
   }
   CAIRN_ASSIGN_OR_RETURN(write.append, AskWhetherAppends(handle, write, *origin));
-  return TryWrite(handle, offset, data, write, /*unchecked=*/false).status();
+  return TryWrite(handle, offset, data, &done, write, /*unchecked=*/false).status();
 }
 
-Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,
+Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, size_t* done,
                                 const RequestedWrite& write, bool unchecked) {
   const FilePtr& file = handle.file;
   const bool append = write.append;
@@ -97,7 +98,7 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
     CAIRN_ASSIGN_OR_RETURN(const FileUse use,
                            gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = around, .length = data.size()}, handle.caller));
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
-    // Others may have read and replaced its first pieces, so a write that lost bytes is not repeated.
+    // Others may have read and replaced its first pieces, so they are not repeated, even if they were lost.
     if (in_pieces && status.code() == StatusCode::kLeaseLost) {
       written_->Mark(file);  // so that the lease is given back
       CAIRN_RETURN_IF_ERROR(OutcomeOfWrite(handle, Status::Ok(), errors));
@@ -110,18 +111,29 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
     std::unique_lock order(file->order_mu, std::defer_lock);
     if (append) {
       CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
-      *offset = file->data->Size();
+      if (*done == 0) *offset = file->data->Size();
+      if (*done != 0 && file->data->Size() != *offset + *done) {
+        written_->Mark(file);  // so that the lease is given back
+        return AppendWasCutShort();
+      }
       CAIRN_RETURN_IF_ERROR(piece.CheckContinues(*offset));
     }
     std::shared_lock shared(file->write_mu, std::defer_lock);
     CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
-    if (!credit.Spend(*offset, data.size())) {
+    if (!credit.Spend(*offset + *done, data.size() - *done)) {
       attempts = {};
-      *offset = write.offset;
+      if (*done == 0) *offset = write.offset;
       continue;
     }
     const TimeSpec now = WallTime(*clock_);
-    status = append ? file->data->WriteWhole(*offset, data, now, piece.call()) : file->data->Write(*offset, data, now);
+    status = data.empty() ? Status::Ok() : CheckWriteEnd(*offset, data.size());
+    while (status.ok() && *done < data.size()) {
+      const uint64_t at = *offset + *done;
+      auto next = data.subspan(*done);
+      if (!append || in_pieces) next = next.first(FirstPieceBytes(at, next.size(), append ? kSlotBytes : file->chunk_bytes.load()));
+      status = append ? file->data->WriteWhole(at, next, now, piece.call()) : file->data->Write(at, next, now);
+      if (status.ok()) *done += next.size();
+    }
     shared.unlock();
     if (status.code() == StatusCode::kLeaseLost) continue;
     gate_->NoteWrite(*file, *offset, status.ok() ? data.size() : 0);

@@ -62,7 +62,8 @@ class WriteOps {
 
  private:
   // Writes nothing and returns false if `unchecked` and the write's flags have to be looked up first.
-  Result<bool> TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,
+  // `done` counts the bytes of `data` that are written, perhaps under a lease that was lost since.
+  Result<bool> TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, size_t* done,
                         const RequestedWrite& write, bool unchecked);
   Status OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors);
 

@@ -20,12 +20,17 @@ constexpr size_t kMaxPieces = 8192;
 constexpr size_t kMaxUnconfirmedChunks = 1024;
 constexpr size_t kMaxBufferedChunks = 256;
 
+}  // namespace
+
 Status CheckWriteEnd(uint64_t offset, uint64_t length) {
   if (offset + length >= offset && offset + length <= kMaxFileBytes) return Status::Ok();
   return {StatusCode::kFileTooLarge, "the write ends beyond the largest file size"};
 }
 
-}  // namespace
+size_t FirstPieceBytes(uint64_t offset, size_t length, uint64_t chunk_bytes) {
+  const uint64_t slot_bytes = chunk_bytes == 0 ? kSlotBytes : std::min(kSlotBytes, chunk_bytes);
+  return std::min<uint64_t>(length, slot_bytes - offset % slot_bytes);
+}
 
 FileWriter::FileWriter(const FileDataOptions& options, DataCounters& counters, net::BufferPool* pool,
                        FileMonitor& monitor, FileShape& shape, ChangeListener& changes, LeaseState& lease,
@@ -59,7 +64,7 @@ Status FileWriter::Write(uint64_t offset, std::span<const std::byte> data, TimeS
   counters_.bytes_written += data.size();
   const uint64_t slot_bytes = std::min(kSlotBytes, shape_.chunk_bytes());
   while (!data.empty()) {
-    const size_t n = std::min<uint64_t>(data.size(), slot_bytes - offset % slot_bytes);
+    const size_t n = FirstPieceBytes(offset, data.size(), shape_.chunk_bytes());
     const std::span<const std::byte> piece = data.first(n);
     const uint64_t in_chunk = offset % shape_.chunk_bytes();
     net::PooledBuffer whole_slot;
@@ -102,7 +107,7 @@ Status FileWriter::WriteWhole(uint64_t offset, std::span<const std::byte> data, 
   counters_.bytes_written += data.size();
   const bool whole = data.size() <= kWholeAppendBytes;
   while (!data.empty()) {
-    const size_t n = whole ? data.size() : std::min<uint64_t>(data.size(), kSlotBytes - offset % kSlotBytes);
+    const size_t n = whole ? data.size() : FirstPieceBytes(offset, data.size(), kSlotBytes);
     const uint64_t end = offset + n;
     const FileLock lock(monitor_);
     CAIRN_RETURN_IF_ERROR(BufferAppend(offset, data.first(n), call));

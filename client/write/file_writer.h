@@ -34,6 +34,10 @@ namespace cairn::client {
 // The longest append that stays whole: 1 MiB, and room for the frame of a record.
 inline constexpr uint64_t kWholeAppendBytes = kSlotBytes + kBlockBytes;
 
+Status CheckWriteEnd(uint64_t offset, uint64_t length);
+// The start of a longer write that is buffered entirely or not at all.
+size_t FirstPieceBytes(uint64_t offset, size_t length, uint64_t chunk_bytes);
+
 class FileWriter {
  public:
   FileWriter(const FileDataOptions& options, DataCounters& counters, net::BufferPool* pool,

@@ -180,6 +180,47 @@ TEST_F(SessionTest, LostCommandsFailTheNextSyncOfEveryFileWithUnsyncedData) {
   }
 }
 
+// The lease is lost when the first half of a long write is on the replicas. `meanwhile` is another client's work.
+class HalfWrittenTest : public SessionTest {
+ protected:
+  static constexpr size_t kHalf = 1 << 20;
+
+  Status Write(bool append, const std::function<void(std::string&)>& meanwhile) {
+    int calls = 0;
+    replicas.before_write = [&](FileData& data) {
+      if (++calls != 2) return;
+      EXPECT_TRUE(data.Flush().ok());
+      data.Detach();
+      meanwhile(stored());
+      master.RecoverSize(inode_, stored().size());
+      master.ForgetSessions();
+    };
+    auto client = Connect();
+    const Handle handle = client->Open(root, InodeId(inode_), {.write = true, .append = append}).value();
+    const Status status = client->Write(handle, 0, Bytes(std::string(2 * kHalf, 'a'))).status();
+    EXPECT_TRUE(client->Close(handle).ok());
+    return status;
+  }
+  std::string& stored() { return replicas.files[inode_]; }
+
+  const uint64_t inode_ = master.AddFile(1, "a");
+};
+
+TEST_F(HalfWrittenTest, AWriteDoesNotUndoWhatReplacedItsFirstPart) {
+  EXPECT_TRUE(Write(/*append=*/false, [](std::string& file) { file[0] = 'b'; }).ok());
+  EXPECT_TRUE(stored() == 'b' + std::string(2 * kHalf - 1, 'a'));
+}
+
+TEST_F(HalfWrittenTest, AnAppendGoesOnWhereItStopped) {
+  EXPECT_TRUE(Write(/*append=*/true, [](std::string&) {}).ok());
+  EXPECT_TRUE(stored() == std::string(2 * kHalf, 'a')) << stored().size();
+}
+
+TEST_F(HalfWrittenTest, AnAppendFailsIfAnotherOneFollowsItsFirstPart) {
+  EXPECT_EQ(Write(/*append=*/true, [](std::string& file) { file += 'b'; }).code(), StatusCode::kIoError);
+  EXPECT_TRUE(stored() == std::string(kHalf, 'a') + 'b') << stored().size();
+}
+
 TEST_F(SessionTest, ANewSessionSaysWhatIsOpen) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect();
