@@ -321,6 +321,8 @@ TEST_F(LargeFileTest, VersionsMoveTogetherAlthoughOneOfThemFailsAtFirst) {
     target.full = versions % 3 != 0;
     return target.refused_syncs > 0;
   });
+  apply.set_action(proto::REBALANCE_PAUSE);  // or a new move might happen to reunite the family
+  ASSERT_TRUE(h_.core().rebalancer().Change(apply, 0).ok());
   h_.replicas(4).full = false;
   h_.Advance(60'000);
   std::map<uint64_t, std::set<std::set<uint32_t>>> places;
