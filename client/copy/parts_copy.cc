@@ -41,7 +41,14 @@ Result<uint64_t> PartsCopy::Run() {
     end += part.length;
   }
   CAIRN_RETURN_IF_ERROR(writer_.PrepareGrowth(end));
-  return CopyFrom(request_.offset);
+  const uint64_t size = shape_.size();
+  const uint64_t errors = failures_.last().number;
+  Result<uint64_t> copied = CopyFrom(request_.offset);
+  if (copied.code() != StatusCode::kLeaseLost || failures_.last().number != errors) return copied;
+  // Others may replace what is written, so it is not repeated. Growth by a hole went with the lease.
+  const uint64_t kept_to = std::min(written_to_, std::max(size, data_to_));
+  if (kept_to > request_.offset) return kept_to - request_.offset;
+  return copied;
 }
 
 Result<uint64_t> PartsCopy::CopyFrom(uint64_t offset) {
@@ -184,6 +191,7 @@ Result<bool> PartsCopy::WriteReady() {
     } else {
       const uint64_t number = writer_.WriteStaged(piece.offset, piece.staged, request_.now);
       written_.push_back({piece.offset / shape_.chunk_bytes(), number, piece.length});
+      data_to_ = piece.offset + piece.length;
       partly_staged_.push_back(piece.staged);
       std::erase_if(partly_staged_, [](const auto& staged) {
         return std::ranges::all_of(staged->members, [](const auto& member) {

@@ -80,9 +80,10 @@ class PartsCopy {
   uint64_t in_part_ = 0;
   uint64_t issued_to_;
   uint64_t written_to_;
-  bool ended_ = false;                                       // a part has to be copied in another way
-  std::deque<Piece> pieces_;                                 // asked for
-  std::deque<Written> written_;                              // in the log; those that are done go
+  uint64_t data_to_ = 0;         // the end of the last written piece that is no hole
+  bool ended_ = false;           // a part has to be copied in another way
+  std::deque<Piece> pieces_;     // asked for
+  std::deque<Written> written_;  // in the log; those that are done go
   std::vector<std::shared_ptr<StagedPiece>> partly_staged_;  // written before every member had staged them
   uint64_t under_way_ = 0;                                   // bytes of both
   int64_t agreed_ns_ = 0;  // all at once: since when a quorum has staged everything

@@ -118,9 +118,9 @@ class FileData {
   // flushed. Ends early after `max_bytes` of data or many parts; empty only at the end of the file.
   virtual Result<std::vector<CopyPart>> PlanCopy(uint64_t offset, uint64_t length, uint64_t max_bytes) = 0;
   // Writes the parts, one after the other, from `offset` on; returns when they are on W replicas. Fewer bytes than the parts have:
-  // the next one could not be copied this way, or the caller was interrupted. `at_once`: the parts are of this very file, whose
-  // stamps change with the first write, so everything is staged before anything is written (they are then at most
-  // kStageWindowBytes).
+  // the next one could not be copied this way, the caller was interrupted, or the lease was lost (the last two do not wait).
+  // `at_once`: the parts are of this very file, whose stamps change with the first write, so everything is staged before
+  // anything is written (they are then at most kStageWindowBytes).
   using CopyMode = client::CopyMode;
   virtual Result<uint64_t> CopyParts(uint64_t offset, std::span<const CopyPart> parts, TimeSpec now, CopyMode mode) = 0;
   // The number that the truncation of the boundary chunk to `size` will have (SetAttrOp.shrink_seq); 0: none

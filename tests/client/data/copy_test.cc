@@ -432,6 +432,23 @@ TEST_F(CopyTest, AnInterruptedCopyAnswersWhatItDid) {
   EXPECT_LT(*copied, content_.size());
 }
 
+// The session ends while the copy waits for its next chunk. Repeating the first part could undo another client's write.
+TEST_F(CopyTest, ACopyThatLosesItsLeaseAnswersWhatIsStored) {
+  std::vector<std::byte> content = Pattern(3 * kMiB, 25);
+  std::fill_n(content.begin() + kMiB, kMiB, std::byte{0});
+  Start({.chunk_bytes = kMiB}, content);
+  ASSERT_TRUE(target_->Write(0, Pattern(1, 26), kNow).ok());
+  ASSERT_TRUE(target_->Flush().ok());
+  cluster_->master().before_announce = [&] {
+    EXPECT_TRUE(FakeCluster::Eventually([&] { return target_->Size() == 2 * kMiB && target_->Clean(); }));
+    cluster_->master().EndLease();
+  };
+  const auto copied = Copy(0, 0, content_.size());
+  ASSERT_TRUE(copied.ok()) << copied.status().ToString();
+  EXPECT_EQ(*copied, kMiB) << "no chunk records the hole at the end";
+  EXPECT_EQ(target_->LastWriteError().number, 0u);
+}
+
 TEST_F(CopyTest, WhatIsStagedAndUnderWayIsBounded) {
   Start({.chunk_bytes = 1 << 20}, Pattern(12 * kMiB, 23));
   const auto parts = Plan(0, content_.size());

@@ -22,6 +22,7 @@ FakeChunkserver* FakeMaster::Server(ServerId id) {
 
 Result<std::vector<ChunkPlace>> FakeMaster::Announce(InodeId, Epoch lease, uint64_t first, uint32_t count,
                                                      const std::vector<SealedChunk>& seals) {
+  if (before_announce) before_announce();
   if (!seals.empty()) Apply({.seals = seals});
   std::lock_guard lock(mu_);
   ++announces_;

@@ -47,6 +47,8 @@ class FakeMaster final : public MasterPort {
   std::vector<ServerId> TakenBack();  // who was asked for, in this order
   // Runs once, between the next answer to a question for the layout and its arrival.
   void AfterLayout(std::function<void()> then);
+  // Runs without a lock before each announcement. Set it while none is under way.
+  std::function<void()> before_announce;
   // What the session side does with a commit.
   void Apply(const PendingCommit& commit);
   // The file shrank: chunks beyond are gone.
