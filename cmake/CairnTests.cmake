@@ -115,9 +115,16 @@ function(cairn_test_family family)
 endfunction()
 
 # cairn_pytest(NAME test_file.py [TIMEOUT seconds] [LABELS label ...])
+# A case that hangs for half of the time limit shows its stack and the daemons' logs, which are gone when ctest ends it.
 function(cairn_pytest name file)
-  cairn_add_test(${name} ${ARGN}
-    COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_SOURCE_DIR}/${file})
+  cmake_parse_arguments(ARG "" "TIMEOUT" "LABELS" ${ARGN})
+  if(NOT ARG_TIMEOUT)
+    set(ARG_TIMEOUT 300)
+  endif()
+  math(EXPR hung "${ARG_TIMEOUT} / 2")
+  cairn_add_test(${name} TIMEOUT ${ARG_TIMEOUT} LABELS ${ARG_LABELS}
+    COMMAND ${CMAKE_SOURCE_DIR}/tests/run-pytest ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_SOURCE_DIR}/${file}
+            -o faulthandler_timeout=${hung})
 endfunction()
 
 # cairn_python_test(NAME file_test.py [ARGS word ...] [TIMEOUT seconds] [LABELS label ...])
