@@ -346,7 +346,9 @@ Status DiskSyncer::PrepareRetry(Sync& sync, const FlushRound& ended) {
   // The master does not announce moves or new replicas of closed chunks, so look them up again.
   for (const uint64_t index : elsewhere) layout_.Forget(index, index);
   Status loaded = layout_.LoadAll();
-  if (loaded.code() == StatusCode::kLeaseLost || loaded.code() == StatusCode::kInterrupted) return loaded;
+  const StatusCode code = loaded.code();
+  if (code == StatusCode::kLeaseLost || code == StatusCode::kStaleHandle || code == StatusCode::kInterrupted)
+    return loaded;
   return CheckLease(sync);
 }
 

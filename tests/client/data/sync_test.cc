@@ -175,6 +175,19 @@ TEST(FileDataSync, ReplicasThatHaveMovedAreFoundThroughANewLayout) {
   EXPECT_TRUE(synced.ok()) << synced.ToString();
 }
 
+TEST(FileDataSync, ASyncEndsWhenItsFileIsGone) {
+  FakeCluster cluster({.servers = 4});
+  auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  ASSERT_TRUE(file->Write(0, Pattern(1000, 16), kNow).ok());
+  ASSERT_EQ(cluster.Release(*file).ToString(), "ok");
+  std::vector<ChunkPlace> before = cluster.master().Chunks();
+  before[0].carriers.resize(1);  // too few, so the sync asks the master again
+  file->AttachRead(1000, before);
+  cluster.master().RefuseLayout({StatusCode::kStaleHandle, "the file does not exist any more"});
+  EXPECT_EQ(file->FlushDurable().code(), StatusCode::kStaleHandle);
+}
+
 // The holder of a write lease hears only of chunks that are open.
 TEST(FileDataSync, ACarrierThatCameAfterTheSealIsFoundUnderTheWriteLeaseToo) {
   FakeCluster cluster;
