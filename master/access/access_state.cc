@@ -66,7 +66,7 @@ Status AccessState::StoreMode(security::Mode mode) {
 
 Status AccessState::SetMode(security::Mode mode) {
   CAIRN_RETURN_IF_ERROR(StoreMode(mode));
-  SyncRound();
+  deps_.pipeline.SyncRound();  // no peer may hear of a change that a loss of power could undo
   Notify({.kind = AccessChange::Kind::kMode});
   return Status::Ok();
 }
@@ -79,7 +79,7 @@ void AccessState::Save(const proto::IdentityRecord& identity) {
   } else {
     revoked_.erase(identity.id());
   }
-  SyncRound();
+  deps_.pipeline.SyncRound();
   if (!known) return;
   Notify({IsRevoked(identity) ? AccessChange::Kind::kRevoked : AccessChange::Kind::kGrants, identity.id()});
 }
@@ -87,12 +87,6 @@ void AccessState::Save(const proto::IdentityRecord& identity) {
 void AccessState::Forget(uint64_t identity) {
   deps_.pipeline.Delete(Family::kMeta, IdentityKey(identity));
   revoked_.erase(identity);
-}
-
-// No peer may hear of a change that a loss of power could undo, so the round is synced before its output.
-void AccessState::SyncRound() {
-  deps_.pipeline.NextIndex();
-  if (Status synced = deps_.pipeline.Sync(); !synced.ok()) deps_.pipeline.Fail(std::move(synced));
 }
 
 void AccessState::Notify(const AccessChange& change) {

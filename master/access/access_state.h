@@ -67,7 +67,6 @@ class AccessState {
  private:
   Status StoreMode(security::Mode mode);
   Status Open(const proto::SecurityRecord& record);
-  void SyncRound();
   void Notify(const AccessChange& change);
 
   const Deps deps_;

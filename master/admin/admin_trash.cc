@@ -84,7 +84,7 @@ class AdminTrashOp final : public Operation {
     deps_.events.Add(Severity::kInfo, restores ? "trash.restored" : "trash.emptied", outcome,
                      {.inode = inode, .by = request_.operator_()});
     // No session could bring this command back after a power cut, so none may build on it before the sync.
-    if (Status synced = deps_.pipeline.Sync(); !synced.ok()) deps_.pipeline.Fail(std::move(synced));
+    deps_.pipeline.SyncRound();
     return Finish({}, outcome);
   }
 

@@ -216,7 +216,7 @@ class ChangeVolumeOp final : public Operation {
         response.set_warning(CrossedChunksWarning(deps_.meta));
     }
     // No session could bring this command back after a power cut, so none may build on it before the sync.
-    if (Status synced = deps_.pipeline.Sync(); !synced.ok()) deps_.pipeline.Fail(std::move(synced));
+    deps_.pipeline.SyncRound();
     deps_.pipeline.WhenDurable(deps_.pipeline.log_index(), [done = done_, response] { done(response); });
     return Progress::kFinished;
   }

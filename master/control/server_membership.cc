@@ -186,6 +186,8 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   deps_.audit.OnRegistered(id);
   if (!is_new) deps_.power_cuts.OnRegistered(id, Epoch(reply->epoch_floor()));
   deps_.repair.OnServerUp();
+  // Once it has the reply, a server stops telling of its power cut or of a disk's former owner.
+  if (adopts || (!is_new && reply->epoch_floor() != 0)) deps_.pipeline.SyncRound();
   if (is_new) {
     // A new server must not learn an id that a loss of power could take back.
     deps_.pipeline.WhenDurable(deps_.pipeline.log_index(),

@@ -230,6 +230,11 @@ Status CommitPipeline::Sync() {
   return log_.Sync();
 }
 
+void CommitPipeline::SyncRound() {
+  NextIndex();
+  sync_owed_ = true;
+}
+
 bool CommitPipeline::CommitAndSync() {
   Status status = Commit();
   if (status.ok()) status = Sync();

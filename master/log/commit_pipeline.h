@@ -96,7 +96,9 @@ class CommitPipeline final : public BatchWriter {
   Status Commit();
   // Also covers a batch that a full log refused: that is synced before its output is released.
   Status Sync();
-  // Both, for the rare steps that cannot continue before the disk has their writes. False: see status().
+  // Syncs this round's writes before its output is released. A failure ends the term.
+  void SyncRound();
+  // For the rare steps that cannot continue before the disk has their writes. False: see status().
   bool CommitAndSync();
 
   // Holds an administrator's answer until EndRound, and passes it the outcome of the round. Unlike the

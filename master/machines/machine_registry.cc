@@ -81,7 +81,7 @@ void MachineRegistry::Save(proto::MachineRecord machine) {
     seen_ns_.erase(oldest->id());
     machines_.erase(machines_.find(oldest->id()));
   }
-  SyncRound();
+  pipeline_.SyncRound();  // machines act on an answer at once
 }
 
 void MachineRegistry::SaveReport(const std::string& id, const proto::MachineReport& report) {
@@ -98,13 +98,7 @@ void MachineRegistry::SaveFounding(const proto::EtcdFounding& founding) {
   } else {
     pipeline_.Put(Family::kMeta, kEtcdFoundingKey, founding.SerializeAsString());
   }
-  SyncRound();
-}
-
-// Machines act on an answer at once, so a loss of power must not take it back.
-void MachineRegistry::SyncRound() {
-  pipeline_.NextIndex();
-  if (Status synced = pipeline_.Sync(); !synced.ok()) pipeline_.Fail(std::move(synced));
+  pipeline_.SyncRound();
 }
 
 void MachineRegistry::NoteSeen(const std::string& id) { seen_ns_[id] = time_.now(); }

@@ -53,7 +53,6 @@ class MachineRegistry {
  private:
   const proto::MachineRecord* OldestRemoved() const;
   void Remember(const proto::MachineRecord& machine);
-  void SyncRound();
 
   const RoundClock& time_;
   CommitPipeline& pipeline_;

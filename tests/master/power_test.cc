@@ -13,6 +13,8 @@
 #include "master/restore.h"
 #include "master/service/master_server.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/chunks/power_cuts.h"
+#include "master/state/lost_disks.h"
 #include "master/state/queries.h"
 #include "master/store/rocksdb_store.h"
 #include "tests/master/grpc_peers.h"
@@ -114,6 +116,34 @@ std::string EveryRound(const std::shared_ptr<PowerDisk>& disk) {
   return Exists(h.core().txn(), "d") ? "" : "what was answered under --metadata-sync=always is lost";
 }
 
+// cs2 registers with news that it tells only once, and the master loses power when it has answered.
+void HearOnce(Harness& h, const std::shared_ptr<PowerDisk>& disk, void (*news)(proto::Register*)) {
+  for (uint32_t i = 1; i <= 2; ++i) h.StartServer(i);
+  h.RestartMaster();
+  h.publish_durable = false;
+  h.on_register = [news](uint32_t, proto::Register* request) { news(request); };
+  disk->Watch();
+  h.StartServer(2);
+  h.LosePower(OpenPowerStore(disk));
+}
+
+std::string ServersPowerCut(const std::shared_ptr<PowerDisk>& disk) {
+  Harness h(Harness::DefaultOptions(), OpenPowerStore(disk));
+  HearOnce(h, disk, [](proto::Register* request) { request->mutable_disks(0)->set_amnesic(true); });
+  return LastPowerCut(h.core().txn(), ServerId(2)).floor ? "" : "nobody knows that cs2 may have lost writes";
+}
+
+std::string AdoptedDisk(const std::shared_ptr<PowerDisk>& disk) {
+  Harness h(Harness::DefaultOptions(), OpenPowerStore(disk));
+  HearOnce(h, disk, [](proto::Register* request) {
+    proto::DiskInfo* moved = request->add_disks();
+    moved->set_disk_uuid(Uuid{2, 1}.ToString());
+    moved->set_path("/moved");
+    moved->set_former_server(1);
+  });
+  return DiskLeftSince(h.core().txn(), ServerId(1), Epoch()) ? "" : "nobody knows that a disk has left cs1";
+}
+
 TEST(SyncAlwaysTest, NoAnswerLeavesBeforeTheSync) {
   CoreOptions options = Harness::DefaultOptions();
   options.metadata_sync_always = true;
@@ -174,10 +204,12 @@ std::string OfServer(const std::shared_ptr<PowerDisk>& disk, bool sync, bool sto
 std::string Requested(const std::shared_ptr<PowerDisk>& disk) { return OfServer(disk, true, false); }
 std::string AtTheEnd(const std::shared_ptr<PowerDisk>& disk) { return OfServer(disk, false, true); }
 
-constexpr std::array<std::pair<const char*, Story>, 6> kStories = {{{"the first ids", FirstIds},
+constexpr std::array<std::pair<const char*, Story>, 8> kStories = {{{"the first ids", FirstIds},
                                                                     {"ids used up", ExhaustedIds},
                                                                     {"the end of the log, brought back", LogTail},
                                                                     {"--metadata-sync=always", EveryRound},
+                                                                    {"a chunkserver's power cut", ServersPowerCut},
+                                                                    {"an adopted disk", AdoptedDisk},
                                                                     {"a sync that was asked for", Requested},
                                                                     {"a clean stop", AtTheEnd}}};
 
