@@ -203,11 +203,11 @@ Status WriteOps::Zero(Handle number, uint64_t offset, uint64_t length, bool keep
     const uint64_t size = file->data->Size();
     status = Status::Ok();
     CreditFor(*file).Release(offset, offset + length);
-    if (offset < size) status = file->data->Zero(offset, std::min(length, size - offset), WallTime(*clock_));
-    // What grows is a hole, which reads as zeros.
-    if (status.ok() && !keep_size && offset + length > size)
-      status = file->data->Truncate(offset + length, WallTime(*clock_));
+    // What grows is a hole. The zeros come last: repeated after a lost lease, they could undo another's write.
+    if (!keep_size && offset + length > size) status = file->data->Truncate(offset + length, WallTime(*clock_));
     if (status.ok()) NoteResized(*file, size, file->data->Size());
+    if (status.ok() && offset < size)
+      status = file->data->Zero(offset, std::min(length, size - offset), WallTime(*clock_));
     if (status.code() == StatusCode::kLeaseLost) continue;
     written_->Mark(file);
     break;

@@ -355,11 +355,15 @@ Status FileWriter::ZeroRange(uint64_t offset, uint64_t length) {
   for (auto it = chunks_.lower_bound(offset / shape_.chunk_bytes()); it != chunks_.end() && it->first <= last;
        ++it)
     indexes.push_back(it->first);
+  // All waiting comes before the first change, since a call that loses its lease is repeated whole.
+  const auto known = [this](uint64_t index) CAIRN_REQUIRES(FileRole::kLock) { return layout_.Find(index); };
+  do {
+    for (const uint64_t index : indexes) CAIRN_RETURN_IF_ERROR(places_.PlaceForChange(index));
+  } while (!std::ranges::all_of(indexes, known));
   for (const uint64_t index : indexes) {
     const uint64_t chunk_begin = index * shape_.chunk_bytes();
     const uint64_t in_chunk = std::max(offset, chunk_begin) - chunk_begin;
     const uint64_t n = std::min(end - chunk_begin, shape_.chunk_bytes()) - in_chunk;
-    CAIRN_RETURN_IF_ERROR(places_.PlaceForChange(index));
     ChunkState& chunk = chunks_.Ensure(index);
     buffer_.LogDirty(chunk, true);
     if (in_chunk < chunk.length) {

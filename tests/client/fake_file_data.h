@@ -119,11 +119,12 @@ class FakeFileData final : public FileData {
     if (offset >= size_) return std::optional<uint64_t>();
     return std::optional(data ? offset : size_);
   }
-  Status Zero(uint64_t offset, uint64_t length, TimeSpec) override {
+  Status Zero(uint64_t offset, uint64_t length, TimeSpec now) override {
     std::lock_guard lock(mu_);
     LoadLocked();
     buffer_.resize(size_);
     for (uint64_t i = offset; i < std::min(size_, offset + length); ++i) buffer_[i] = 0;
+    ChangedLocked(now);
     return Status::Ok();
   }
   // Nothing here has a name for chunkservers: copies go through the client.

@@ -221,6 +221,25 @@ TEST_F(HalfWrittenTest, AnAppendFailsIfAnotherOneFollowsItsFirstPart) {
   EXPECT_TRUE(stored() == std::string(kHalf, 'a') + 'b') << stored().size();
 }
 
+TEST_F(SessionTest, AZeroRangeThatLosesItsLeaseDoesNotUndoWhatReplacedItsZeros) {
+  const uint64_t inode = master.AddFile(1, "a");
+  auto client = Connect();
+  const Handle handle = client->Open(root, InodeId(inode), {.write = true}).value();
+  ASSERT_TRUE(client->Write(handle, 0, Bytes("aa")).ok());
+  std::string expected(4, '\0');
+  replicas.before_truncate = [&, first = true](FileData& data) mutable {
+    if (!std::exchange(first, false)) return;
+    EXPECT_TRUE(data.Flush().ok());
+    data.Detach();
+    if (char& seen = replicas.files[inode].at(0); seen == 0) expected[0] = seen = 'b';  // by another client
+    master.RecoverSize(inode, 2);
+    master.ForgetSessions();
+  };
+  EXPECT_TRUE(client->Zero(handle, 0, 4, /*keep_size=*/false).ok());
+  EXPECT_TRUE(client->Close(handle).ok());
+  EXPECT_EQ(replicas.files[inode], expected);
+}
+
 TEST_F(SessionTest, ANewSessionSaysWhatIsOpen) {
   const uint64_t inode = master.AddFile(1, "a");
   auto client = Connect();
