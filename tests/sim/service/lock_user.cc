@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <vector>
 
 namespace cairn::sim::service {
 namespace {
@@ -99,12 +100,20 @@ void LockUser::ChangeLock(const App& app, Program& program) {
   // A failed fcntl changes nothing, but a flock conversion lets go first. A killed caller learns no outcome.
   const bool applied = status.ok() || request.kind == LockKind::kUnlock ||
                        (status.code() == kInterrupted && how == Cancelling::kGiveUp);
+  std::vector<Hold> taken_back;
   for (Hold& hold : holds_) {
     if (hold.program != &program || hold.released || hold.byte < request.start || hold.byte > last) continue;
     const bool lowers = request.kind < hold.kind;
     hold.released = request.flock ? request.kind != hold.kind : lowers && applied;
     program.downgrade_failed |= lowers && !status.ok();
+    // The old master may have granted the downgrade, so only writers were kept out during the call.
+    if (lowers && !hold.released && site_.timeline.NewMasterSince(asked)) {
+      hold.released = true;
+      taken_back.push_back({&program, hold.byte, LockKind::kShared, hold.asked, hold.granted});
+      taken_back.push_back({&program, hold.byte, LockKind::kExclusive, asked, site_.timeline.Now()});
+    }
   }
+  holds_.insert(holds_.end(), taken_back.begin(), taken_back.end());
   if (!status.ok() || request.kind == LockKind::kUnlock) return;
   for (uint64_t byte = request.start; byte <= last; ++byte)
     holds_.push_back({&program, byte, request.kind, asked, site_.timeline.Now()});

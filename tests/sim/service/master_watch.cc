@@ -71,6 +71,7 @@ void MasterWatch::OnOutput(NodeId client, const proto::MasterMessage& message) {
   sessions_[client] =
       std::max(sessions_[client], SessionId(hello.session()));  // a dead process may be answered later
   const bool new_master = std::exchange(greeted_by_[client], hello.incarnation()) != hello.incarnation();
+  if (new_master) cluster_.timeline.OnNewMaster();
   if (hello.forgot()) world_.Mark("a client met a master that forgot");
   if (hello.lost_commands() > 0) world_.Mark("commands were lost for good");
   if (hello.lapse() != 0 && new_master) world_.Mark("a lapsed session was resumed at a new master");

@@ -43,6 +43,8 @@ class Timeline {
     recovering_ms_ = world_.now();
     recovering_ = now_ + 1;
   }
+  // It has greeted a client.
+  void OnNewMaster() { new_master_ = now_; }
   // It died, or its session ended or lapsed.
   void OnClientLost() {
     client_lost_ms_ = world_.now();
@@ -60,6 +62,7 @@ class Timeline {
   bool ClientLostSince(int64_t ms) const { return client_lost_ms_ && *client_lost_ms_ > ms - kTailMs; }
   bool ServerForgot() const { return servers_forgot_ > 0; }
   bool MasterForgotSince(Tick tick) const { return master_forgot_ > tick; }
+  bool NewMasterSince(Tick tick) const { return new_master_ >= tick; }
   bool MasterForgotLately() const { return recovering_ms_ && world_.now() - *recovering_ms_ < kTailMs; }
 
   // A single master may lose power in this run, and so undo a change that it has shown but not answered.
@@ -82,6 +85,7 @@ class Timeline {
   Tick server_forgot_ = 0;
   Tick master_forgot_ = 0;
   Tick recovering_ = 0;
+  Tick new_master_ = 0;
   std::optional<int64_t> master_forgot_ms_;
   std::optional<int64_t> recovering_ms_;
   std::optional<int64_t> client_lost_ms_;
