@@ -161,6 +161,8 @@ void LeaseClaims::TakeClaims(Session& session, const proto::Hello& hello, Occasi
         command.mutable_grant_write_lease()->set_session(session.id.value());
         accepted = deps_.pipeline.Apply(command).ok();
       }
+      // A writer whose return got no answer uses its cache until it hears of the refusal.
+      if (!accepted) (void)deps_.leases.HoldForRecall(inode, session.id, number, deps_.time.now());
     }
     if (!accepted) reply->add_rejected_claims(inode.value());
     if (!accepted && claim.open()) open.push_back(inode.value());

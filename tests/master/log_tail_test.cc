@@ -306,6 +306,27 @@ TEST_F(LogTailTest, AReadClaimIsRecalledOnlyForAWriteClaimWithAHigherNumber) {
   EXPECT_EQ(b->recalls[0].inode(), claims[0].inode());
 }
 
+// a lowered its write lease, but the answer went with the master. It uses its cache until it hears of the refusal.
+TEST_F(LogTailTest, ARefusedWriteClaimIsRecalledAndWaitedFor) {
+  proto::LeaseClaim claim;
+  claim.set_inode(a_->Create(kRoot, "f", false).entry().attr().inode());
+  claim.set_number(a_->Wait(a_->SendLease(claim.inode(), proto::LEASE_READ)).leases(0).number());
+  claim.set_mode(proto::LEASE_WRITE);
+  h_.RestartMaster();
+  for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
+  const auto b = Back(*b_);
+  ASSERT_EQ(CodeOf(b->Wait(b->SendLease(claim.inode(), proto::LEASE_READ))), StatusCode::kOk);
+  const auto a = h_.NewClient();
+  a->answer_recalls = false;
+  ASSERT_EQ(a->Hello(a_->session, {claim}).rejected_claims_size(), 1);
+  const uint64_t wants = b->SendLease(claim.inode(), proto::LEASE_WRITE, 0, 1);
+  h_.Advance(1'000);
+  EXPECT_FALSE(b->HasReply(wants));
+  ASSERT_EQ(a->recalls.size(), 1u);
+  a->AnswerRecall(a->recalls.front());
+  EXPECT_EQ(CodeOf(b->Wait(wants)), StatusCode::kOk);
+}
+
 TEST_F(LogTailTest, WhoDoesNotComeBackIsWaitedForUntilTheGracePeriodEnds) {
   const uint64_t f = a_->Create(kRoot, "f", false).entry().attr().inode();
   h_.LosePower();
