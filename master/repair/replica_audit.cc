@@ -512,7 +512,8 @@ bool ReplicaAudit::InWork(ChunkId chunk) const {
   return deps_.reconfigurations.AtWork(chunk) || deps_.repair.Busy(chunk) || deps_.converting(chunk) || deps_.forms.PendingSince(chunk);
 }
 
-bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
+bool ReplicaAudit::IsSurplusErasable(const replication::ReplicaInfo& copy, bool newer) const {
+  const ChunkId chunk = WholeChunkOf(copy.chunk);
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || record->state() != proto::CHUNK_SEALED) return false;
   if (InWork(chunk)) return false;
@@ -527,7 +528,9 @@ bool ReplicaAudit::IsSurplusErasable(ChunkId chunk, bool newer) const {
     if (comparison_.Running(id)) continue;
     if (IsCarrier(*record, id) && deps_.servers.IsUp(id) && Find(chunk, id) == nullptr && !Unknown(chunk, id)) ++current;
   }
-  if (IsCoded(*record)) return current >= record->replicas();
+  // No fragment can be rebuilt over one of a later conversion that was not adopted.
+  const bool in_the_way = IsFragment(copy.chunk) && copy.accepted > FromProto(record->sealed());
+  if (IsCoded(*record)) return current >= (in_the_way ? MembersToRead(*record) : record->replicas());
   // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N on record.
   const auto policy = PolicyOfChunk(deps_.meta, *record);
   const uint32_t replicas = policy.ok() ? std::min(record->replicas(), policy->replicas()) : record->replicas();
@@ -584,7 +587,7 @@ void ReplicaAudit::SettleSurplus(const Later& copy, const proto::ChunkRecord& re
   const bool converted = IsFragment(copy.info.chunk) || IsCoded(record);
   const bool newer = copy.info.accepted > sealed && (more_writes || !converted);
   deps_.forms.OnCopy(copy.server, copy.info, &record);  // the record may have changed its form
-  if (!IsSurplusErasable(WholeChunkOf(copy.info.chunk), newer)) {
+  if (!IsSurplusErasable(copy.info, newer)) {
     // Repair remembers only so many spares, and this may be the last copy.
     const auto lacks_it = [&](uint32_t member) { return !deps_.servers.IsUp(ServerId(member)) || Find(copy.info.chunk, ServerId(member)) != nullptr; };
     if (converted) {

@@ -190,7 +190,7 @@ class ReplicaAudit {
   // Some of what one server should have; false when nothing is left to look for.
   bool FindMissing();
   void NoteIfGoneSinceBackup(ChunkId chunk);
-  bool IsSurplusErasable(ChunkId chunk, bool newer) const;
+  bool IsSurplusErasable(const replication::ReplicaInfo& copy, bool newer) const;
 
   const Deps deps_;
   std::map<ServerId, std::unordered_map<ChunkId, ReplicaDifference>> differences_;

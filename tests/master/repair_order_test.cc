@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "master/chunks/altered_chunks.h"
+#include "master/servers/cold_placement.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/context.h"
 #include "master/state/records.h"
@@ -196,6 +198,34 @@ TEST_F(RepairOrderTest, FragmentsAreMatchedAcrossTheirPositions) {
     if (const auto entry = merge.Next(parts().meta); entry.chunk) found[entry.chunk.value()] = entry.servers;
   }
   EXPECT_EQ(found, (std::map<uint64_t, size_t>{{7, 2}, {9, 1}}));
+}
+
+// A restored backup has adopted a stripe. cs3 has replaced its fragment by one of a later conversion.
+TEST_F(RepairOrderTest, ALaterFragmentGivesWayOnceTheRecordedStripeCanBeRead) {
+  Start(3);
+  const ChunkId chunk = *File("f", 1, {1, 2, 3}).begin();
+  const Stamp recorded{Epoch(1000), 1};
+  proto::ChangeFormCmd change =
+      FormChange(proto::ChangeFormCmd::ADOPT_STRIPE, chunk, *ChunkRecordOf(parts().meta, chunk),
+                 {ServerId(1), ServerId(2), ServerId()});
+  *change.mutable_stamp() = ToProto(recorded);
+  change.mutable_stripe()->set_data_fragments(2);
+  change.mutable_stripe()->set_parity_fragments(1);
+  change.mutable_stripe()->set_length(kCopyBytes);
+  for (int i = 0; i < 3; ++i) change.mutable_stripe()->add_hashes(std::string(16, 'h'));
+  ASSERT_EQ(LogFormChange(parts().pipeline, change).ToString(), "ok");
+  for (uint32_t i = 1; i <= 3; ++i) {
+    h_.StopServer(i);
+    const Epoch epoch = i == 3 ? Epoch(1001) : recorded.epoch;
+    ASSERT_TRUE(h_.replicas(i).Mutate(FragmentId(chunk, i - 1), epoch, 1, Stamp{}, 4096).ok());
+  }
+  for (const uint32_t i : {1, 3}) h_.StartServer(i);
+  h_.Advance(30'000);
+  EXPECT_TRUE(h_.replicas(3).erased.empty());
+  h_.StartServer(2);
+  h_.Advance(30'000);
+  EXPECT_EQ(h_.replicas(3).erased, std::vector{FragmentId(chunk, 2)})
+      << "the replica waits for a whole stripe";
 }
 
 TEST_F(RepairOrderTest, LastCopiesThatAFullQueueDroppedComeBackFirst) {
