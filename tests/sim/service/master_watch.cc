@@ -72,6 +72,12 @@ void MasterWatch::OnOutput(NodeId client, const proto::MasterMessage& message) {
       std::max(sessions_[client], SessionId(hello.session()));  // a dead process may be answered later
   const bool new_master = std::exchange(greeted_by_[client], hello.incarnation()) != hello.incarnation();
   if (new_master) cluster_.timeline.OnNewMaster();
+  // A session can lapse and resume within one round.
+  const auto is_this = [&](const auto& seen) { return seen.second == hello.lapse(); };
+  if (hello.lapse() != 0 && std::ranges::none_of(lapses_, is_this)) {
+    lapses_.emplace(hello.incarnation(), hello.lapse());
+    cluster_.timeline.OnClientLost();
+  }
   if (hello.forgot()) world_.Mark("a client met a master that forgot");
   if (hello.lost_commands() > 0) world_.Mark("commands were lost for good");
   if (hello.lapse() != 0 && new_master) world_.Mark("a lapsed session was resumed at a new master");
