@@ -16,12 +16,13 @@ constexpr size_t kEvictBatch = 256;
 }  // namespace
 
 LeaseEvictor::LeaseEvictor(LeaseCache* cache, ShutdownState* shutdown, MasterCalls* master,
-                           OpenFileTable* files, KernelInvalidator* kernel, AccessTimeTracker* access_times,
-                           LeasePurger* purger, Scheduler* workers)
+                           OpenFileTable* files, OpenHolds* holds, KernelInvalidator* kernel,
+                           AccessTimeTracker* access_times, LeasePurger* purger, Scheduler* workers)
     : cache_(cache),
       shutdown_(shutdown),
       master_(master),
       files_(files),
+      holds_(holds),
       kernel_(kernel),
       access_times_(access_times),
       purger_(purger),
@@ -83,7 +84,10 @@ void LeaseEvictor::Release(const std::vector<std::pair<InodeId, uint64_t>>& leas
     }
   }
   if (!request.has_release()) return;
-  const Status status = master_->CallSystem(std::move(request)).status();
+  const Status status = master_->CallSystem(request).status();
+  for (const proto::ReleaseItem& item : request.release().items()) {
+    if (item.still_open()) holds_->CloseLater(InodeId(item.inode()));
+  }
   if (!status.ok()) CAIRN_LOG(Debug, "releasing leases: {}", status.ToString());
 }
 

@@ -13,6 +13,7 @@
 #include "client/files/lease_purger.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file_table.h"
+#include "client/files/open_holds.h"
 #include "client/files/shutdown_state.h"
 #include "client/io/scheduler.h"
 
@@ -21,8 +22,8 @@ namespace cairn::client {
 class LeaseEvictor {
  public:
   LeaseEvictor(LeaseCache* cache, ShutdownState* shutdown, MasterCalls* master, OpenFileTable* files,
-               KernelInvalidator* kernel, AccessTimeTracker* access_times, LeasePurger* purger,
-               Scheduler* workers);
+               OpenHolds* holds, KernelInvalidator* kernel, AccessTimeTracker* access_times,
+               LeasePurger* purger, Scheduler* workers);
 
   // Does not block.
   void EvictIfOverBound();
@@ -44,6 +45,7 @@ class LeaseEvictor {
   ShutdownState* const shutdown_;
   MasterCalls* const master_;
   OpenFileTable* const files_;
+  OpenHolds* const holds_;
   KernelInvalidator* const kernel_;
   AccessTimeTracker* const access_times_;
   LeasePurger* const purger_;

@@ -51,14 +51,16 @@ void InParallel(Scheduler& scheduler, size_t count, const std::function<void(siz
 }  // namespace
 
 LeaseLowering::LeaseLowering(Session* session, LeaseCache* cache, ShutdownState* shutdown,
-                             WrittenFileSet* written, OpenFileTable* files, KernelInvalidator* kernel,
-                             AccessTimeTracker* access_times, CommitSender* commits, Scheduler* workers,
-                             const Clock* clock, size_t batch_files)
+                             WrittenFileSet* written, OpenFileTable* files, OpenHolds* holds,
+                             KernelInvalidator* kernel, AccessTimeTracker* access_times,
+                             CommitSender* commits, Scheduler* workers, const Clock* clock,
+                             size_t batch_files)
     : session_(session),
       cache_(cache),
       shutdown_(shutdown),
       written_(written),
       files_(files),
+      holds_(holds),
       kernel_(kernel),
       access_times_(access_times),
       commits_(commits),
@@ -205,6 +207,7 @@ void LeaseLowering::SealForCommit(CommitItem& item) {
 
 void LeaseLowering::FinishLowering(CommitItem& item) {
   const FilePtr& file = item.file;
+  if (item.still_open) holds_->CloseLater(file->inode);
   bool dropped = false;
   if (item.result.ok() || !WorthAnotherTry(item.result)) {
     MutexLock lock(file->attach_mu);
@@ -248,7 +251,9 @@ void LeaseLowering::PostRelease(OpenFile& file, uint64_t lease) {
     item->set_still_open(file.handles > 0);
     file.held_at_master |= file.handles > 0;
   }
+  const bool told_open = item->still_open();
   session_->Post(std::move(request), true);  // locks are held here
+  if (told_open) holds_->CloseLater(file.inode);
 }
 
 }  // namespace cairn::client

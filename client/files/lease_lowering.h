@@ -14,6 +14,7 @@
 #include "client/files/kernel_invalidator.h"
 #include "client/files/open_file.h"
 #include "client/files/open_file_table.h"
+#include "client/files/open_holds.h"
 #include "client/files/shutdown_state.h"
 #include "client/files/written_file_set.h"
 #include "client/io/scheduler.h"
@@ -35,8 +36,9 @@ class LeaseLowering {
  public:
   // One request commits at most `batch_files` files.
   LeaseLowering(Session* session, LeaseCache* cache, ShutdownState* shutdown, WrittenFileSet* written,
-                OpenFileTable* files, KernelInvalidator* kernel, AccessTimeTracker* access_times,
-                CommitSender* commits, Scheduler* workers, const Clock* clock, size_t batch_files);
+                OpenFileTable* files, OpenHolds* holds, KernelInvalidator* kernel,
+                AccessTimeTracker* access_times, CommitSender* commits, Scheduler* workers,
+                const Clock* clock, size_t batch_files);
 
   // Lowers the files' write leases to `keep`. Busy files are skipped if `only_if_idle`, and waited for
   // otherwise.
@@ -61,6 +63,7 @@ class LeaseLowering {
   ShutdownState* const shutdown_;
   WrittenFileSet* const written_;
   OpenFileTable* const files_;
+  OpenHolds* const holds_;
   KernelInvalidator* const kernel_;
   AccessTimeTracker* const access_times_;
   CommitSender* const commits_;

@@ -23,7 +23,8 @@ class OpenHolds {
   Status ReleaseFile(const FilePtr& file);
   // A removal made the master hold a file for this session. Does not block.
   void NoteOrphan(const proto::RemoveResult& result);
-  // Queues the hold for the next CloseHolds.
+  // Queues the hold for the next CloseHolds, which spares open files. Call it after every message that says
+  // a file is open: the last close may have overtaken it.
   void CloseLater(InodeId inode);
   // Ends the queued holds in one request.
   void CloseHolds();

@@ -425,6 +425,21 @@ TEST_F(RecallTest, AFileThatIsClosedWhileItsLeaseGoesIsNotKeptOpenAtTheMaster) {
   EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans() == std::vector<uint64_t>{inode}; }));
 }
 
+// The close overtakes a commit which says that the file is open.
+TEST_F(RecallTest, NorIsAnOrphanThatIsClosedWhileItsLeaseIsReturned) {
+  auto client = Connect(nullptr, 10'000, 3'600'000, /*write_back_ms=*/10);
+  const auto created = client->Create(root, kRoot, "a", {}, {.write = true}).value();
+  const Handle reader = client->Open(root, created.entry.attr.inode, {}).value();
+  ASSERT_TRUE(client->Write(created.handle, 0, Bytes("hello")).ok());
+  ASSERT_TRUE(client->Close(created.handle).ok());
+  ASSERT_TRUE(client->Unlink(root, kRoot, "a").ok());
+  replicas.before_seal = [&](uint64_t) { EXPECT_TRUE(client->Close(reader).ok()); };
+  client->Suspend();
+  client->Resume();
+  ASSERT_TRUE(master.commits().back().still_open());
+  EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 2; }));
+}
+
 TEST_F(RecallTest, EvictedLeasesAreReleasedInBatches) {
   for (int i = 0; i < 400; ++i) master.AddFile(1, "f" + std::to_string(i));
   auto client = Connect(&listener, 100);
