@@ -181,11 +181,13 @@ void MasterWatch::CheckQuota() {
     if (session.unclaimed && writes) absent_writers_.insert(id);
     credit_forgotten_ |= session.courtesy && (session.unclaimed || (unknown && writes));
   }
-  // Nor does it know the credit of a lease that ended before its term, and whose recovery is still to come.
+  // The credit of a file under recovery is unknown to a new master, and written off after two seconds.
   master::TestMaster& core = *cluster_.masters.core();
-  if (std::exchange(quota_checked_in_, core.incarnation()) != core.incarnation()) {
-    credit_forgotten_ |=
-        std::ranges::any_of(master::AllWriteLeases(core.txn(), {}, SIZE_MAX), &master::WriteLease::vanished);
+  const bool new_master = std::exchange(quota_checked_in_, core.incarnation()) != core.incarnation();
+  if (std::ranges::none_of(master::AllWriteLeases(core.txn(), {}, SIZE_MAX), &master::WriteLease::vanished)) {
+    recovered_ms_ = world_.now();
+  } else {
+    credit_forgotten_ |= new_master || world_.now() - recovered_ms_ >= 2'000;
   }
   if (credit_forgotten_) return;
   const auto quota = master::LoadQuota(core.txn(), kRootInode);

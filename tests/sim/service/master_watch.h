@@ -36,7 +36,8 @@ class MasterWatch {
   master::TestMaster* SettledLeader(InodeId inode);
 
   std::map<std::pair<uint64_t, InodeId>, uint64_t>
-      cut_at_;  // by incarnation: a log index at which it was pending
+      cut_at_;                // by incarnation: a log index at which it was pending
+  int64_t recovered_ms_ = 0;  // when no file was under recovery
   bool credit_forgotten_ = false;
   bool credit_was_unknown_ = false;     // at the previous check
   std::set<SessionId> absent_writers_;  // likewise
