@@ -254,10 +254,6 @@ proto::RecallReply FakeMaster::AwaitRecallReply(uint64_t inode) {
   return found;
 }
 
-std::vector<proto::RecallReply> FakeMaster::recall_progress() {
-  std::lock_guard lock(mu_);
-  return recall_progress_;
-}
 int FakeMaster::Count(proto::Request::OpCase op) {
   std::lock_guard lock(mu_);
   return counts_[op];
@@ -371,8 +367,6 @@ void FakeMaster::Handle(const std::shared_ptr<Channel>& channel, const proto::Cl
             std::max(inodes_[reply.inode()].attr.size(), reply.commit().size()));
       }
       recall_replies_.push_back(reply);
-    } else {
-      recall_progress_.push_back(reply);
     }
   }
   if (message.has_goodbye()) {

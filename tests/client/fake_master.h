@@ -65,7 +65,6 @@ class FakeMaster {
   void Broadcast(const proto::MasterMessage& message);
   // Waits for the next RecallReply with done on the inode.
   proto::RecallReply AwaitRecallReply(uint64_t inode);
-  std::vector<proto::RecallReply> recall_progress();
 
   // What happened.
   int Count(proto::Request::OpCase op);
@@ -151,7 +150,6 @@ class FakeMaster {
   std::vector<std::pair<std::shared_ptr<Channel>, proto::Request>> held_;
   std::map<proto::Request::OpCase, int> counts_;
   std::deque<proto::RecallReply> recall_replies_;
-  std::vector<proto::RecallReply> recall_progress_;
   std::vector<proto::Hello> hellos_;
   std::vector<proto::ReleaseItem> released_;
   std::vector<uint64_t> closed_orphans_;

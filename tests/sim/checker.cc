@@ -22,8 +22,6 @@ void Checker::OnChunk(ChunkId chunk, const replication::Configuration& config) {
   chunks_[chunk].at[Stamp{}] = {};
 }
 
-bool Checker::IsDeleted(ChunkId chunk) const { return chunks_.at(chunk).deleted; }
-
 bool Checker::HasForgotten(ChunkId id, ServerId server, const Content& content) const {
   const Replica* replica = disks_.Find(server, id, false);
   if (replica != nullptr && IsPrefix(content, replica->content)) return false;  // it got this much back

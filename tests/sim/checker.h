@@ -106,7 +106,6 @@ class Checker final : public ReplicaObserver {
   // After every step.
   void CheckAll();
 
-  bool IsDeleted(ChunkId chunk) const;
   const Content& committed(ChunkId chunk) const { return chunks_.at(chunk).committed; }
   uint32_t ExcusedMembers(ChunkId chunk) const {
     return static_cast<uint32_t>(chunks_.at(chunk).excused.size());

@@ -267,11 +267,6 @@ wire::MutateReply FakeChunkserver::MutateStaged(const wire::MutateStagedRequest&
   return reply;
 }
 
-void FakeChunkserver::ForgetStaged() {
-  std::lock_guard lock(mu_);
-  staged_.clear();
-}
-
 size_t FakeChunkserver::staged() {
   std::lock_guard lock(mu_);
   return staged_.size();

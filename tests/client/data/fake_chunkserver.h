@@ -55,8 +55,6 @@ class FakeChunkserver {
   void Put(ChunkId chunk, FakeReplica replica);
   bool Fence(ChunkId chunk, Epoch epoch, FakeReplica* now);
   void Corrupt(ChunkId chunk, uint64_t offset);
-  // What is staged is forgotten, as by a restart or after a while.
-  void ForgetStaged();
   // Answers stage requests with checksums of other bytes.
   void StageWrong(bool wrong) { stage_wrong_ = wrong; }
   // After staging, the source moves to a new epoch and what was staged is forgotten.
