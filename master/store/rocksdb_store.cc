@@ -191,6 +191,8 @@ class RocksdbStore final : public MetaStore {
     if (mkdtemp(staging.data()) == nullptr) return ErrnoStatus(errno, "back up to " + directory);
     const std::string copy = staging + "/meta";
     Status status = ToStatus(checkpoint->CreateCheckpoint(copy), "back up to " + directory + " from", directory_);
+    // Commits since the flush are in the copy, and a power cut must not undo them here. A failing store still gets its backup.
+    (void)SyncLog();
     if (status.ok()) status = MarkFile(SyncedMarkPath(copy)).Write(std::array{sequence});
     if (status.ok()) status = VerifyRocksdbStore(copy);
     if (status.ok()) status = SyncTree(copy);

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
+#include <thread>
 #include <vector>
 
 #include "common/daemon.h"
@@ -305,6 +306,24 @@ TEST_F(StoreFilesTest, ASmallFileIsThereWhenItsWriteHasReturned) {
     EXPECT_EQ(after.ok() && *after == "content", *ignored == '\0') << ignored;
     disk_.reset();
   }
+}
+
+// Otherwise the master could erase the copies that the backup names.
+TEST_F(StoreFilesTest, ABackupHoldsNothingThatAPowerCutUndoes) {
+  Watch();
+  const auto store = Open(root_ + "/disk/store", true).value();
+  std::jthread writer([&](const std::stop_token& stop) {
+    for (uint64_t count = 1; !stop.stop_requested(); ++count) {
+      MetaTxn txn(store->Latest());
+      txn.Put(Family::kMeta, "count", keys::Key(count));
+      EXPECT_TRUE(store->Commit(&txn).ok());
+    }
+  });
+  while (!store->Latest()->Get(Family::kMeta, "count")) std::this_thread::yield();
+  ASSERT_EQ(store->Checkpoint(root_ + "/backup").ToString(), "ok");
+  writer = {};
+  const auto count = [](const std::string& path) { return Open(path, false).value()->Latest()->Get(Family::kMeta, "count"); };
+  EXPECT_GE(count(Left() + "/store"), count(root_ + "/backup"));
 }
 
 TEST_F(StoreFilesTest, ARestoredBackupIsThereWithItsIdsMovedAhead) {

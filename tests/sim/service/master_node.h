@@ -77,6 +77,7 @@ class MasterNode final : public Masters {
   bool LosePower();
   void Restore(master::MetaStore* store) override;
   const master::MetaStore& disk() const { return store_.disk(); }
+  void SyncDisk() { store_.Sync(store_.committed()); }
   // The disk takes until then for a sync.
   void StallDisk(int64_t until) override { stalled_until_ = until; }
   NodeId node() const override { return kMaster; }

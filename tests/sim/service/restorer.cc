@@ -9,6 +9,7 @@ namespace cairn::sim::service {
 void Restorer::BackUp() {
   if (!cluster_.masters.up()) return;
   cluster_.world.Trace("the metadata is backed up");
+  if (cluster_.single) cluster_.single->SyncDisk();  // as a real backup does
   backup_ = ForgetfulStore::CopyOf(cluster_.masters.core()->store());
 }
 
