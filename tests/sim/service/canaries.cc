@@ -78,7 +78,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("budget_recalls", ServiceRule::kBudgetRecalls, Focus::kVolumes, 100),
       Canary("volume_use_is_recorded", ServiceRule::kVolumeUseIsRecorded, Focus::kVolumes, 100),
       Canary("brief_term_is_kept", ServiceRule::kBriefTermIsKept, Focus::kOneSidedResets, 300),
-      Canary("trimmed_is_undecided", ServiceRule::kTrimmedIsUndecided, Focus::kTrimmers, 300, kRecords),
+      Canary("trimmed_is_undecided", ServiceRule::kTrimmedIsUndecided, Focus::kTrimmers, 1000, kRecords),
       Canary("record_is_sought_first", ServiceRule::kRecordIsSoughtFirst, Focus::kDeafClients, 300, kRecords),
       Canary("transaction_recalls", ServiceRule::kTransactionRecalls, Focus::kCalm, 300, kTransactions),
       Canary("credit_is_counted", ServiceRule::kCreditIsCounted, Focus::kCalm, 300, kQuotas),
