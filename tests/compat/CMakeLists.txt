@@ -3,3 +3,4 @@ cairn_python_test(compat_fixture_test fixture_test.py ARGS $<TARGET_FILE:cairn> 
 cairn_pytest(compat_secure_fixture_test test_secure_fixture.py TIMEOUT 400 LABELS cluster fuse)
 cairn_pytest(compat_storage_fixture_test test_storage_fixture.py TIMEOUT 400 LABELS cluster fuse)
 cairn_pytest(compat_tails_fixture_test test_tails_fixture.py TIMEOUT 400 LABELS cluster fuse)
+cairn_pytest(compat_machines_fixture_test test_machines_fixture.py TIMEOUT 900 LABELS cluster fuse)

@@ -16,7 +16,7 @@ OLD_RELEASE = re.compile(r"""\b(?:
     (?:first|second|previous|last|earlier|old|older)\s+releases?
   | (?:older|earlier)\s+(?:mount|master|chunkserver|client|gateway|program|peer)s?
   | releases?\s+\d+\.\d+ | predates?
-  | eadb0ee\w* | 0356644\w* | 8859c7a\w* | 7a85b66\w*
+  | eadb0ee\w* | 0356644\w* | 8859c7a\w* | 7a85b66\w* | 82ca8c5\w*
 )\b""", re.I | re.X)
 
 
