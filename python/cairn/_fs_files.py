@@ -7,6 +7,7 @@ import os
 import posixpath
 import sys
 import uuid
+from collections.abc import Callable
 from typing import Any
 
 from fsspec.compression import compr
@@ -80,6 +81,8 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
         self.loc = super().seek(loc, whence) if self.mode == "rb" else self._file.seek(loc, whence)
+        if self.loc == 0 and not self.closed:  # a program that has seen an error may start over
+            self._incomplete = False
         return self.loc
 
     def truncate(self, size: int | None = None) -> int:
@@ -87,16 +90,24 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
 
     def write(self, data: Any) -> int:
         """Passes the data on at once: the library has its own buffer."""
-        count = self._file.write(data)
+        count: int = self._noting_failure(self._file.write, data)
         self.loc = self._file.tell()
         return count
 
     def flush(self, force: bool = False) -> None:
-        self._file.flush()
+        self._noting_failure(self._file.flush)
+
+    def _noting_failure(self, call: Callable[..., Any], *arguments: Any) -> Any:
+        """A loss is reported once, perhaps to the finalizer of a text or gzip wrapper, which ignores it."""
+        try:
+            return call(*arguments)
+        except OSError as error:
+            self._incomplete |= error.errno is not None  # a signal handler's TimeoutError has none
+            raise
 
     def close(self) -> None:
         if not self.closed:
-            self._window, self._incomplete = b"", True
+            incomplete, self._window, self._incomplete = self._incomplete, b"", True
             try:
                 with contextlib.closing(self._file):
                     if self._staged:
@@ -104,13 +115,13 @@ class CairnFile(AbstractBufferedFile):  # type: ignore[misc]
                     super().close()
             finally:
                 self._closed = True  # fsspec 2022 leaves it open after an error
-            self._incomplete = False
+            self._incomplete = incomplete
 
     def publish_in(self, transaction: Transaction) -> None:
         if not self._staged:
             return
         if self._incomplete:
-            raise OSError(errno.EIO, "closing this file failed, so nothing is committed", self.path)
+            raise OSError(errno.EIO, "writing this file failed, so nothing is committed", self.path)
         if not self.closed:
             self._file.fsync()
         if self._exclusive:

@@ -7,7 +7,9 @@ finish, and is then cancelled. No handler runs in the middle of the work.
 
 import _thread
 import contextvars
+import copy
 import ctypes
+import errno
 import functools
 import math
 import os
@@ -26,16 +28,23 @@ _POLL_S = 0.1  # a signal that another thread receives does not wake the main on
 _main = threading.main_thread().ident
 _idle: "list[queue.SimpleQueue[_Job]]" = []
 cancel_flag: "contextvars.ContextVar[Any]" = contextvars.ContextVar("cancel_flag", default=None)
+unseen_errors: dict[int, OSError] = {}  # by file handle, for its next write, flush, fsync or close
 
 
 def handles_signals() -> bool:
     return _thread.get_ident() == _main and not sys.is_finalizing()
 
 
+def keep_unseen(error: BaseException | None) -> None:
+    """For an error in whose place a handler's exception is raised. The library reports a lost write once."""
+    if isinstance(error, OSError) and error.errno != errno.ECANCELED and hasattr(error, "_cairn_file"):
+        unseen_errors[error._cairn_file] = copy.copy(error)  # without the traceback, which holds the file
+
+
 class _Job:
     result: Any = None
     error: BaseException | None = None
-    done = False
+    done = abandoned = False
 
     def __init__(self, work: Callable[[], Any]) -> None:
         self.work: Any = work
@@ -50,6 +59,8 @@ class _Job:
                 self.result = self.work()
             except BaseException as error:
                 self.error = error
+                if self.abandoned:
+                    keep_unseen(error)
             cancel_flag.set(None)
         self.work = None  # the caller's objects must not end later, in this thread
         _idle.append(inbox)
@@ -126,7 +137,10 @@ def interruptible(function: _Function, wait: Callable[[_Job], None] = _Job.wait)
             if job.error is not None:
                 raise job.error
             return job.result
-        except BaseException:
+        except BaseException as raised:
+            if raised is not job.error:
+                job.abandoned = True
+                keep_unseen(job.error)
             job.stop()
             raise
         finally:
@@ -139,6 +153,7 @@ def _forget_parent() -> None:
     global _main
     _main = _thread.get_ident()
     _idle.clear()
+    unseen_errors.clear()
 
 
 os.register_at_fork(after_in_child=_forget_parent)

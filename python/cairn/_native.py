@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import functools
+import itertools
 import operator
 import os
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from contextlib import contextmanager
 from ctypes import c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p
 from typing import Any, Union
 
-from ._interrupts import cancel_flag, handles_signals, interruptible
+from ._interrupts import cancel_flag, handles_signals, interruptible, keep_unseen, unseen_errors
 from .errors import Conflict, CursorExpired, Sealed, Trimmed, UnknownOutcome
 
 Path = Union[str, bytes, "os.PathLike[str]"]
@@ -145,6 +146,7 @@ _PROTOTYPES: dict[str, tuple[Any, ...]] = {  # the result, then the arguments
 # These can be repeated and are mostly quick. The main thread tries them itself, which saves two wake-ups.
 _REPEATABLE = frozenset("cluster_id stat list readlink pread pwrite fstat differences read_file reader_next "
                         "watch_next watch_cursor".split())
+_WRITING = ("pwrite", "flush", "fsync")  # these report the loss of buffered writes, as close does
 _FIRST_TRY_MS, _FIRST_TRY_BYTES = 40, 4 << 20
 _limit_ms = 0
 _ERRORS: dict[int, type[OSError]] = {
@@ -165,17 +167,36 @@ def _functions() -> dict[str, Any]:
     return functions
 
 
+def _error_of(name: str, arguments: tuple[Any, ...], code: int) -> OSError:
+    error = _ERRORS.get(-code, OSError)(-code, _functions()["last_error"]().decode(errors="replace"))
+    if name in _WRITING:
+        setattr(error, "_cairn_file", arguments[0])
+    return error
+
+
 def _call_here(name: str, arguments: tuple[Any, ...], limit_ms: int = 0) -> int:
+    if name in _WRITING and arguments[0] in unseen_errors:
+        raise unseen_errors.pop(arguments[0])
     functions = _functions()
+    codes: list[int] = []
     try:
-        functions["cancel_when"](cancel_flag.get(), limit_ms or _limit_ms)
-        code: int = functions[name](*arguments)
+        try:
+            functions["cancel_when"](cancel_flag.get(), limit_ms or _limit_ms)
+            # A signal handler would run between a plain call and the assignment of its result.
+            codes.extend(itertools.starmap(functions[name], [arguments]))
+        finally:
+            functions["cancel_when"](None, 0)
+        if codes[0] >= 0 and not (name == "close" and arguments[0] in unseen_errors):
+            return codes[0]
+        error = _error_of(name, arguments, codes[0]) if codes[0] < 0 else unseen_errors.pop(arguments[0])
+    except BaseException:
+        if codes and codes[0] < 0:
+            keep_unseen(_error_of(name, arguments, codes[0]))
+        raise
+    try:
+        raise error
     finally:
-        functions["cancel_when"](None, 0)
-    if code < 0:
-        message = functions["last_error"]().decode(errors="replace")
-        raise _ERRORS.get(-code, OSError)(-code, message)
-    return code
+        del error  # or its traceback would form a cycle that keeps the caller's files open
 
 
 _call_aside = interruptible(_call_here)
