@@ -79,7 +79,7 @@ sample(rsync_test CAIRN_RSYNC_SEEDS 4)
 sample(masters_tails_test CAIRN_FAILOVERS 4)
 sample(s3_mounts_test CAIRN_MODEL_RUNS 1)
 sample(service_sim_test GTEST_FILTER
-  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:*.ASyncFails*:*.APowerCut*:*.TimesOutlast*:*.LocksTheFeed*:ServiceRegistry.*)
+  *.EveryPromiseIsKept*:*.AllFeaturesMeet:*.ChunksCool*:*.ClonesAnd*:*.CopiesShow*:*.AllKinds*:*.SeveralMasters*:*.ASeedReplays*:*.ASyncFails*:*.APowerCut*:*.TimesOutlast*:*.LocksTheFeed*:ServiceRegistry.*:CaseCounts.*:FileHistoryTest.*)
 sample(snapshots_model_test CAIRN_MODEL_RUNS 4)
 sample(store_accident_test GTEST_FILTER -*/xfs:*/btrfs)
 sample_cases(cold_losses_test "two_destroyed or a_delete or rotten")

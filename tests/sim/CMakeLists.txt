@@ -1,6 +1,6 @@
 # The deterministic simulator of the replication protocol: library, command and tests (docs/development/simulator.md).
 cairn_library(cairn_sim
-  SOURCES checker.cc client.cc master.cc master_changes.cc server.cc simulation.cc world.cc
+  SOURCES case_counts.cc checker.cc client.cc master.cc master_changes.cc server.cc simulation.cc world.cc
   DEPS cairn_replication)
 
 # The operating system of the service simulator. Whatever links it gets its versions of the calls in os/*_calls.cc.
@@ -26,13 +26,13 @@ cairn_library(cairn_service_sim
           service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
           service/late_sync_drill.cc service/late_writer_drill.cc service/master_node.cc service/master_watch.cc service/own_process.cc service/power_cut_drill.cc service/read_only_drill.cc service/relay_drill.cc service/times_drill.cc service/data_set_drill.cc service/replicated_master.cc
-          service/restore_drill.cc service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
+          service/quota_watch.cc service/restore_drill.cc service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
   DEPS cairn_sim_workloads cairn_master_seed cairn_model_kv)
 cairn_test_code(cairn_service_sim)  # the time goes to the code that it drives
 target_link_options(cairn_service_sim INTERFACE -Wl,--wrap=ec_encode_data)
 cairn_daemon(cairn-sim SOURCES main.cc DEPS cairn_sim cairn_service_sim)
 cairn_test(sim_test SOURCES sim_test.cc DEPS cairn_sim)
-cairn_test(service_sim_test SOURCES fiber_executor_test.cc file_history_test.cc service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
+cairn_test(service_sim_test SOURCES case_counts_test.cc fiber_executor_test.cc file_history_test.cc service_sim_test.cc DEPS cairn_service_sim TIMEOUT 1800)
 if(NOT CAIRN_SANITIZE)
   target_link_libraries(sim_test PRIVATE PkgConfig::tcmalloc)
   target_link_libraries(service_sim_test PRIVATE PkgConfig::tcmalloc)

@@ -72,6 +72,68 @@ TEST_F(FileHistoryTest, TwoPowerCutsExcuseAllButSyncedWrites) {
   EXPECT_THAT(Sees(old), HasSubstr("instead of the synced"));
 }
 
+TEST_F(FileHistoryTest, PowerCutsExcuseNoLaterWrite) {
+  const FileChange& old = Acknowledged();
+  timeline_.OnServerForgot();
+  timeline_.OnServerForgot();
+  const FileView whole{0, {}, true};
+  EXPECT_EQ(history_.ExcuseOf(whole, {.began = timeline_.Now()}), Excuse::kServersForgot);
+  Acknowledged();
+  EXPECT_EQ(history_.ExcuseOf(whole, {.began = timeline_.Now()}), Excuse::kNone);
+  EXPECT_THAT(Sees(old), HasSubstr("instead of the acknowledged"));
+}
+
+TEST_F(FileHistoryTest, PowerCutsOfChunkserversExcuseNoName) {
+  Register name(KeptBy::kMaster);
+  name.Add(&Acknowledged());
+  timeline_.OnServerForgot();
+  timeline_.OnServerForgot();
+  EXPECT_THAT(name.Observe(0, {"a reader", nullptr, timeline_.Now(), timeline_.Now()}, timeline_),
+              HasSubstr("instead of the acknowledged"));
+}
+
+TEST_F(FileHistoryTest, ACopyShowsWhatItsSourceHeldDuringTheCall) {
+  FileHistory source(&timeline_);
+  const auto write_source = [&]() -> const FileChange& {
+    FileChange& change = source.Begin(writer_, Kind::kWrite, 5, 1);
+    change.ended = change.succeeded = change.acknowledged = timeline_.Now();
+    return change;
+  };
+  const FileChange& own = Acknowledged();
+  const FileChange& replaced = write_source();
+  const FileChange& before = write_source();
+  const FileCopy copy = history_.BeginCopy(writer_, 0, 1, source, 5);
+  const FileChange& during = write_source();
+  copy.asked.ended = copy.reported.ended = copy.reported.succeeded = timeline_.Now();
+  history_.OnCopied(copy, 1, /*exact=*/false);
+  EXPECT_EQ(history_.Acknowledge(copy.reported), "");
+  const FileChange& after = write_source();
+
+  EXPECT_THAT(Sees(own), HasSubstr("instead of the acknowledged copy"));
+  EXPECT_THAT(Sees({Cell()}), HasSubstr("the initial state"));
+  EXPECT_THAT(Sees(replaced), HasSubstr("nobody stored"));
+  EXPECT_THAT(Sees(after), HasSubstr("nobody stored"));
+  EXPECT_THAT(Sees({Cell{.write = static_cast<uint32_t>(before.value), .index = 1}}),
+              HasSubstr("nobody stored"));
+  EXPECT_EQ(Sees(before), "");
+  EXPECT_EQ(Sees(during), "");
+}
+
+TEST_F(FileHistoryTest, GrowthByACopiedHoleIsLostOnlyWithAClient) {
+  FileHistory source(&timeline_);
+  const FileChange& own = Acknowledged();
+  const FileCopy copy = history_.BeginCopy(writer_, 1, 1, source, 0);
+  copy.asked.ended = copy.reported.ended = copy.reported.succeeded = timeline_.Now();
+  history_.OnCopied(copy, 1, /*exact=*/true);
+  EXPECT_EQ(history_.Acknowledge(copy.reported), "");
+  history_.OnSynced(timeline_.Now(), {});
+  EXPECT_THAT(Sees(own), HasSubstr("fewer than after the synced copy"));
+  timeline_.OnClientLost();
+  EXPECT_EQ(Sees(own), "");
+  history_.OnSynced(timeline_.Now(), {&copy.reported});
+  EXPECT_THAT(Sees(own), HasSubstr("fewer than after the synced copy"));
+}
+
 TEST_F(FileHistoryTest, ASyncComesTooLateForWhatALostClientWroteBeforeItsReplay) {
   const FileChange& old = Acknowledged();
   timeline_.OnMasterForgot();

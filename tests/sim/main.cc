@@ -33,6 +33,7 @@
 namespace {
 
 using cairn::sim::Canary;
+using cairn::sim::CaseCounts;
 using cairn::sim::kCanaries;
 using cairn::sim::SimulationResult;
 
@@ -95,8 +96,9 @@ With --service:
   --with LIST          none, or some of {}
   --focus N            concentrate the faults, 0 to {} (below); with `all`, each seed chooses one
   --away-days D        a chunkserver returns after D days
-Exit status: 1 for a broken promise, 2 for bad usage. A search for a canary (without --seed
-or --keep-going) instead gives 1 if it is not caught, or if a seed fails with all rules intact.
+Exit status: 1 for a broken promise, 2 for bad usage. With --service, {} seeds or more also give 1 if a
+checker judged less than its floor, unless --with or --focus N narrows the run. A search for a canary
+(without --seed or --keep-going) instead gives 1 if it is not caught, or if a seed fails with all rules intact.
 Foci:
    0 general faults only                     19 several masters, one drill per seed
    1 master power loss                       20 as 12, with snapshots
@@ -118,7 +120,8 @@ Foci:
   17 lapsed sessions and master restarts     36 a data set beyond the lease limit
   18 several masters and their faults
 )",
-             fmt::join(cairn::sim::service::kIngredientNames, ","), static_cast<int>(cairn::sim::service::kLastFocus));
+             fmt::join(cairn::sim::service::kIngredientNames, ","), static_cast<int>(cairn::sim::service::kLastFocus),
+             CaseCounts::kShortRunSeeds);
   return 0;
 }
 
@@ -159,6 +162,7 @@ int RunOne(SimulationOptions options) {
   options.trace = true;
   const SimulationResult result = Simulate(options);
   for (const std::string& line : result.trace) std::printf("%s\n", line.c_str());
+  if (options.service) fmt::print("{}", result.cases.Report());
   std::printf("seed %" PRIu64 ": %" PRIu64 " events, %" PRIu64 " operations, %" PRId64 " virtual ms: %s\n",
               options.seed, result.events, result.operations, result.virtual_ms,
               result.failure.empty() ? "every promise kept" : result.failure.c_str());
@@ -169,6 +173,7 @@ int RunOne(SimulationOptions options) {
 struct Totals {
   std::map<std::string, uint64_t> marks;
   std::map<std::string, uint64_t> faults;
+  CaseCounts cases;
   uint64_t events = 0;
   uint64_t operations = 0;
   uint64_t seeds = 0;
@@ -187,6 +192,7 @@ Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double
     const SimulationResult result = Simulate(options);
     for (const auto& [mark, times] : result.marks) totals.marks[mark] += times;
     for (const auto& [kind, times] : result.faults) totals.faults[kind] += times;
+    totals.cases += result.cases;
     totals.events += result.events;
     totals.operations += result.operations;
     totals.virtual_ms += result.virtual_ms;
@@ -206,6 +212,7 @@ Totals RunShare(SimulationOptions options, uint64_t from, uint64_t count, double
 void Write(const Totals& totals, std::FILE* out) {
   for (const auto& [mark, times] : totals.marks) std::fprintf(out, "mark %" PRIu64 " %s\n", times, mark.c_str());
   for (const auto& [kind, times] : totals.faults) std::fprintf(out, "fault %" PRIu64 " %s\n", times, kind.c_str());
+  fmt::print(out, "cases 0 {}\n", totals.cases.Encode());
   std::fprintf(out, "events %" PRIu64 " \noperations %" PRIu64 " \nseeds %" PRIu64 " \nvirtual_ms %" PRId64 " \n", totals.events,
                totals.operations, totals.seeds, totals.virtual_ms);
   for (auto [seed, failure] : totals.failures) {
@@ -223,6 +230,7 @@ void Add(const std::string& line, Totals* totals) {
   const uint64_t value = std::strtoull(line.c_str() + number, nullptr, 10);
   if (kind == "mark") totals->marks[name] += value;
   if (kind == "fault") totals->faults[name] += value;
+  if (kind == "cases") totals->cases += CaseCounts::Decode(name);
   if (kind == "events") totals->events += value;
   if (kind == "operations") totals->operations += value;
   if (kind == "seeds") totals->seeds += value;
@@ -267,6 +275,13 @@ Totals RunShares(const SimulationOptions& options, uint64_t from, uint64_t count
   return totals;
 }
 
+// The floors are those of runs whose seeds choose faults and features. A narrowed run has other shares.
+std::vector<std::string> Shortfalls(const SimulationOptions& options, const Totals& totals) {
+  const bool narrowed = options.mix || options.focus != SimulationOptions().focus || !options.broken.empty();
+  if (!options.service || narrowed) return {};
+  return totals.cases.Shortfalls({.seeds = totals.seeds, .all_foci = options.all_foci});
+}
+
 int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, double days) {
   const auto start = std::chrono::steady_clock::now();
   const Totals totals = RunShares(options, from, count, days);
@@ -278,15 +293,19 @@ int RunMany(const SimulationOptions& options, uint64_t from, uint64_t count, dou
   for (const auto& [mark, times] : totals.marks) std::printf("%10" PRIu64 "  %s\n", times, mark.c_str());
   std::printf("faults injected:\n");
   for (const auto& [kind, times] : totals.faults) std::printf("%10" PRIu64 "  %s\n", times, kind.c_str());
+  if (options.service) fmt::print("checkers:\n{}", totals.cases.Report());
   std::printf("%" PRIu64 " seeds, %" PRIu64 " events, %" PRIu64
               " operations, %.2f simulated days in %.0f s (%.0f s of CPU, %.1f per 1,000 seeds): ",
               totals.seeds, totals.events, totals.operations, static_cast<double>(totals.virtual_ms) / kDayMs, seconds, cpu,
               cpu * 1000 / static_cast<double>(std::max<uint64_t>(totals.seeds, 1)));
-  if (totals.failures.empty()) {
+  const std::vector<std::string> shortfalls = Shortfalls(options, totals);
+  if (totals.failures.empty() && shortfalls.empty()) {
     std::puts("every promise kept");
     return 0;
   }
   fmt::print("{} failed\n", totals.failures.size());
+  for (const std::string& shortfall : shortfalls) fmt::print("too little was judged: {}\n", shortfall);
+  if (totals.failures.empty()) return 1;
   for (const auto& [seed, failure] : totals.failures) fmt::print("seed {} {}\n", seed, failure);
   PrintReplay(options, totals.failures.begin()->first);
   return 1;

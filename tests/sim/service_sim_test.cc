@@ -3,10 +3,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <iostream>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "common/log.h"
 #include "tests/sim/rule_count.h"
@@ -22,6 +24,7 @@ class ServiceSimulator : public ::testing::Test {
   struct Sums {
     std::map<std::string, uint64_t> marks;
     std::map<std::string, uint64_t> faults;
+    CaseCounts cases;
     uint64_t operations = 0;
   };
   // Of the seeds from 1 on, up to the first one that breaks a promise.
@@ -32,6 +35,7 @@ class ServiceSimulator : public ::testing::Test {
       EXPECT_EQ(result.failure, "") << "replay with: cairn-sim --service --focus " << static_cast<int>(focus) << " --seed " << seed << (mix ? " --with " + MixName(*mix) : "");
       for (const auto& [mark, times] : result.marks) sums.marks[mark] += times;
       for (const auto& [fault, times] : result.faults) sums.faults[fault] += times;
+      sums.cases += result.cases;
       sums.operations += result.operations;
     }
     return sums;
@@ -39,7 +43,9 @@ class ServiceSimulator : public ::testing::Test {
 };
 
 TEST_F(ServiceSimulator, EveryPromiseIsKeptAndRarePathsAreReached) {
-  Sums sums = Run(Focus::kAny, 100);
+  Sums sums = Run(Focus::kAny, CaseCounts::kShortRunSeeds);
+  std::cout << sums.cases.Report();
+  EXPECT_EQ(sums.cases.Shortfalls({.seeds = CaseCounts::kShortRunSeeds}), std::vector<std::string>());
   EXPECT_GT(sums.operations, 10'000u);
   for (const char* path : {
            "a client met a master that forgot",
@@ -97,6 +103,14 @@ TEST_F(ServiceSimulator, ClonesAndTheTrashKeepTheirBytes) {
   for (const char* path : {"a file was cloned", "a file came back from the trash"}) EXPECT_GT(sums.marks[path], 0u) << path;
 }
 
+TEST_F(ServiceSimulator, CopiesShowWhatTheirSourcesHeld) {
+  Sums sums = Run(Focus::kAny, 20, kCopies | kSnapshots);
+  for (const char* path : {"a range was copied between files", "a range was copied within a file", "chunkservers copied for a client",
+                           "a copy went through its client"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+  EXPECT_EQ(sums.cases.Shortfall(Checked::kCopies, 20), "");
+}
+
 TEST_F(ServiceSimulator, ChunksCoolAndWarmAmongFaults) {
   Sums sums = Run(Focus::kConversions, 25);
   for (const char* path : {"a chunk was cooled", "a chunk was warmed", "a coded chunk was read", "a coded chunk was deleted", "a fragment was rebuilt or moved"})
@@ -124,13 +138,16 @@ TEST_F(ServiceSimulator, ASyncFailsExactlyIfAPowerCutTookItsWrites) {
 }
 
 TEST_F(ServiceSimulator, APowerCutLeavesWhatExt4CouldAndListsItsLosses) {
-  EXPECT_GT(Run(Focus::kPowerCuts, 60).marks["a power cut rolled a file back"], 10u);
+  Sums sums = Run(Focus::kPowerCuts, 60);
+  EXPECT_GT(sums.marks["a power cut rolled a file back"], 10u);
+  EXPECT_EQ(sums.cases.Shortfall(Checked::kPowerCuts, 60), "");
 }
 
 TEST_F(ServiceSimulator, TimesOutlastWrongClocksAndDeadWriters) {
   Sums sums = Run(Focus::kTimes, 30);
   EXPECT_GT(sums.marks["a closed file outlived its writer"], 0u);
   EXPECT_GT(sums.marks["a closed file changed after its times"], 0u);
+  EXPECT_EQ(sums.cases.Shortfall(Checked::kTimes, 30), "");
 }
 
 TEST_F(ServiceSimulator, DataSetsStayCachedAndCoherent) {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/replication/rules.h"
+#include "tests/sim/case_counts.h"
 
 namespace cairn::sim {
 
@@ -30,6 +31,7 @@ struct SimulationResult {
   std::vector<std::string> trace;
   std::map<std::string, uint64_t> marks;  // rare paths reached, by name
   std::map<std::string, uint64_t> faults;  // injected, by kind
+  CaseCounts cases;  // of the service simulator
   uint64_t events = 0;
   uint64_t operations = 0;  // finished by clients
   int64_t virtual_ms = 0;

@@ -46,3 +46,10 @@ def test_a_failure_replays_with_the_printed_command():
     assert replayed.returncode == 1
     assert replayed.stdout.splitlines()[-1].split("virtual ms: ")[1] in found.stderr
     assert simulate(found.stdout.split("replay with: cairn-sim")[1] + " --intact").returncode == 0
+
+
+def test_a_run_names_the_excuses_of_its_checkers():
+    result = simulate("--service --focus 23 --with quotas --seeds 8")
+    assert result.returncode == 0
+    assert "usage stays within its quota" in result.stdout
+    assert "excused: files have holes" in result.stdout

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "common/replication/types.h"
+#include "tests/sim/case_counts.h"
 
 namespace cairn::sim {
 
@@ -104,6 +105,9 @@ class World {
   // Faults by kind, as they are injected.
   void CountFault(const char* kind) { ++fault_counts_[kind]; }
   const std::map<std::string, uint64_t>& fault_counts() const { return fault_counts_; }
+
+  // Every checker counts its cases here, and names its excuse for those that it does not judge.
+  CaseCounts cases;
 
   // The first broken promise ends the run.
   void Fail(const std::string& why);

@@ -24,6 +24,7 @@ FileUser::Options ChooseFileOptions(const Cluster& cluster) {
     options = {
         .files = 1, .span_cells = 768, .append_permille = 700, .truncate_permille = 10, .large_permille = 30};
   options.holes = !cluster.without_holes;
+  options.copies = options.holes && cluster.Has(kCopies);
   return options;
 }
 

@@ -82,6 +82,7 @@ void ClientNode::MarkCounted() {
   world_.Mark("a read was hedged", counters->hedged_reads);
   world_.Mark("a reader found a bad checksum", counters->corrupt_replies);
   world_.Mark("a relayed write was sent another way", counters->relay_fallbacks);
+  if (counters->bytes_copied != 0) world_.Mark("chunkservers copied for a client");
   if (counters->bytes_relayed != 0) world_.Mark("a client relayed writes");
   if (counters->read_ahead_bytes != 0) world_.Mark("a client read ahead");
 }

@@ -44,8 +44,10 @@ void CloneUser::Step(const App& app) {
     status = Change(app, *item);
   }
   if (status.ok()) status = app.client.FsyncInode(shelf_);
-  item->known =
-      site_.Note(app, "change of " + item->name, status) && item->inode && !site_.timeline.MayHaveLost(began);
+  const bool changed = site_.Note(app, "change of " + item->name, status);
+  const Excuse unknown = FirstExcuse(ExcuseIf(!changed, Excuse::kCallFailed), site_.timeline.LossOf(began));
+  site_.Judge(Checked::kClones, unknown);
+  item->known = item->inode && unknown == Excuse::kNone;
 }
 
 Status CloneUser::Make(const App& app, Item& item, const Item* source) {
@@ -93,7 +95,9 @@ Status CloneUser::OverwriteUnderReader(const App& app, Item& item) {
   look();
   CAIRN_RETURN_IF_ERROR(Overwrite(app, item, offset, 100));
   look();
-  if (versions.entries_size() != 2 || site_.timeline.MayHaveLost(began)) return Status::Ok();
+  const Excuse excuse =
+      FirstExcuse(ExcuseIf(versions.entries_size() != 2, Excuse::kCallFailed), site_.timeline.LossOf(began));
+  if (!site_.Judge(Checked::kContentVersions, excuse)) return Status::Ok();
   const auto version = [&](int index) {
     return ContentVersion{versions.entries(index).attr().generation(), versions.entries(index).history()};
   };
@@ -116,14 +120,18 @@ Status CloneUser::Undelete(const App& app, Item& item) {
   Status status = app.client.Undelete(app.caller, item.inode, shelf_, item.name).status();
   item.trashed = !status.ok();
   if (status.ok()) site_.world.Mark("a file came back from the trash");
-  if (status.code() != StatusCode::kNotFound || !cluster_.masters.up() ||
-      site_.timeline.MasterForgotSince(began))
-    return status;
-  const auto events = master::EventsAfter(cluster_.masters.core()->txn(), 0, master::kMaxEvents);
-  if (std::ranges::none_of(events,
-                           [](const auto& event) { return event.record.kind() == "trash.purged-early"; }))
+  if (!status.ok() && status.code() != StatusCode::kNotFound) return status;
+  if (site_.Judge(Checked::kTrash, WhyTrashMayBeGone(began)) && !status.ok())
     site_.Require(item.name, "it has left the trash: " + status.message());
   return status;
+}
+
+Excuse CloneUser::WhyTrashMayBeGone(Tick since) const {
+  if (!cluster_.masters.up()) return Excuse::kNoSettledLeader;
+  if (site_.timeline.MasterForgotSince(since)) return Excuse::kMasterForgot;
+  const auto events = master::EventsAfter(cluster_.masters.core()->txn(), 0, master::kMaxEvents);
+  const auto is_purge = [](const auto& event) { return event.record.kind() == "trash.purged-early"; };
+  return ExcuseIf(std::ranges::any_of(events, is_purge), Excuse::kPurgedEarly);
 }
 
 Status CloneUser::Check(const App& app, const Item& item) {

@@ -37,6 +37,7 @@ class CloneUser final : public Workload {
   Status OverwriteUnderReader(const App& app, Item& item);
   Status Change(const App& app, Item& item);
   Status Undelete(const App& app, Item& item);
+  Excuse WhyTrashMayBeGone(Tick since) const;
   Status Check(const App& app, const Item& item);
 
   const Site& site_;

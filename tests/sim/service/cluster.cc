@@ -37,7 +37,7 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
   if (options.seed % 5 < 2) drawn |= kClones;
   for (Mix each = 1; each < kCold; each *= 2) drawn |= world.Chance(400) ? each : 0;
   World dice(options.seed << 20, false);  // so that a further feature shifts no canary's seeds
-  for (const Mix each : {kLocks, kFeed, kMoves}) drawn |= dice.Chance(400) ? each : 0;
+  for (const Mix each : {kLocks, kFeed, kMoves, kCopies}) drawn |= dice.Chance(400) ? each : 0;
   const Mix mix = options.mix.value_or(drawn);
   switch (options.focus) {
     case Focus::kAdministrators:
@@ -64,7 +64,7 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
     case Focus::kRotatedRestore:
       return (mix & (kFailover | kCold)) | kRestore;
     case Focus::kVolumes:
-      return mix & (kFailover | kQuotas | kDrains | kLocks | kFeed | kMoves);
+      return mix & (kFailover | kQuotas | kDrains | kLocks | kFeed | kMoves | kCopies);
     case Focus::kLateWriter:
     case Focus::kLateSync:
       return mix & kQuotas;

@@ -40,14 +40,17 @@ void ColdWatch::CheckErasure(ChunkId stored, const proto::ChunkRecord& record) {
   CheckParities(stored, record);
   // A command leaves some time after it was decided: up to two writes of the store later, or any time later
   // with several masters.
-  if (!cluster_.single) return;
+  if (!cluster_.single) return void(world_.cases.Judge(Checked::kErasures, Excuse::kSeveralMasters));
   master::TestMaster& core = *cluster_.masters.core();
   const int64_t decided_ns = core.now() - 2 * MasterNode::kLongestWriteMs * kNanosPerMilli;
+  bool all_up = true;
   for (const uint32_t holder : record.holders()) {
     const master::ServerInfo* server = core.servers().Find(ServerId(holder));
     if (server == nullptr || (!server->up && server->down_since_ns < decided_ns))
       world_.Fail("a replica of chunk " + ToString(stored) + " is erased while a fragment is out of reach");
+    all_up &= server != nullptr && server->up;
   }
+  world_.cases.Judge(Checked::kErasures, ExcuseIf(!all_up, Excuse::kHolderJustDown));
 }
 
 // Of the first block of each fragment.
@@ -56,12 +59,14 @@ void ColdWatch::CheckParities(ChunkId chunk, const proto::ChunkRecord& record) {
   const size_t block = FragmentHeaderBytes(record.length()) / kBlockBytes;
   KnownPieces known{};
   for (int position = 0; position < record.holders_size(); ++position) {
-    if (record.holders(position) == 0) return;
+    const uint32_t holder = record.holders(position);
     const StoredReplica* fragment =
-        cluster_.servers[record.holders(position) - 1]->disk().Find(FragmentId(chunk, position));
-    if (fragment == nullptr || fragment->HasDamage() || block >= fragment->blocks.size()) return;
+        holder == 0 ? nullptr : cluster_.servers[holder - 1]->disk().Find(FragmentId(chunk, position));
+    if (fragment == nullptr || fragment->HasDamage() || block >= fragment->blocks.size())
+      return void(world_.cases.Judge(Checked::kParities, Excuse::kFragmentMissing));
     known[position] = (fragment->blocks[block] ? *fragment->blocks[block] : kHole).bytes.data();
   }
+  world_.cases.Judge(Checked::kParities);
   const size_t last = record.holders_size() - 1;
   StoredBlock parity;
   WantedPieces wanted{};

@@ -44,6 +44,7 @@ void Disaster::DestroyServers() {
   const master::MetaReader& txn = cluster_.masters.core()->txn();
   const std::vector<ChunkId> chunks = master::AllChunks(txn, {}, 1);
   const auto record = chunks.empty() ? std::nullopt : master::ChunkRecordOf(txn, chunks.front());
+  world.cases.Judge(Checked::kLastCopies, ExcuseIf(!record, Excuse::kNoSuitableChunk));
   if (!record) return;
 
   const int64_t victims = world.Chance(600) ? replicas - 1 : 1 + Random(replicas - 1);

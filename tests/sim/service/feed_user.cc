@@ -43,8 +43,12 @@ void FeedUser::Step(const App& app) {
 Status FeedUser::Consume(const App& app, Consumer& consumer) {
   for (;;) {
     Status status = Follow(app, consumer);
-    if (status.code() != StatusCode::kCursorExpired) return status;
-    if (!consumer.must_expire && !options_.trimmed) site_.Require("feed", status.message());
+    if (!status.ok() && status.code() != StatusCode::kCursorExpired) return status;
+    const bool must_stay =
+        !consumer.must_expire &&
+        site_.Judge(Checked::kFeedCursors, ExcuseIf(options_.trimmed, Excuse::kFeedTrimmed));
+    if (status.ok()) return status;
+    if (must_stay) site_.Require("feed", status.message());
     site_.world.Mark(consumer.must_expire || site_.rolled_back ? "a restore ended a cursor"
                                                                : "a trim ended a cursor");
     consumer = {.user = consumer.user};
@@ -64,8 +68,9 @@ Status FeedUser::Follow(const App& app, Consumer& consumer) {
     if (change) Apply(consumer, *change);
     if (change || waits > 0) continue;
     for (const auto& [path, note] : notes_) {
-      if (note.began > consumer.started && note.acknowledged < began && !consumer.paths.contains(path) &&
-          !site_.timeline.MayHaveLost(note.began))
+      if (note.began > consumer.started && note.acknowledged < began &&
+          site_.Judge(Checked::kFeed, site_.timeline.LossOf(note.began, KeptBy::kMaster)) &&
+          !consumer.paths.contains(path))
         site_.Require("feed", app.name() + " misses the acknowledged " + path);
     }
     return Status::Ok();

@@ -10,7 +10,7 @@ using enum FileChange::Kind;
 
 FileChange& FileHistory::Begin(const Process& process, FileChange::Kind kind, std::optional<uint64_t> first,
                                uint64_t cells) {
-  constexpr const char* kKinds[] = {"write", "append", "hole", "truncation"};
+  constexpr const char* kKinds[] = {"write", "append", "hole", "truncation", "copy"};
   const Tick now = timeline_.Now();
   const Change change{
       .name = fmt::format("{} {} of {}", kKinds[static_cast<int>(kind)], now, NodeName(process.node)),
@@ -21,6 +21,26 @@ FileChange& FileHistory::Begin(const Process& process, FileChange::Kind kind, st
   FileChange& added = changes_.emplace_back(FileChange{change, kind, std::nullopt, cells});
   if (first) Place(added, *first);
   return added;
+}
+
+FileCopy FileHistory::BeginCopy(const Process& process, uint64_t first, uint64_t cells, FileHistory& source,
+                                uint64_t source_first) {
+  source.Grow(source_first + cells);
+  const FileCopy copy{Begin(process, kCopy, first, cells), Begin(process, kCopy, std::nullopt, 0)};
+  for (FileChange* change : {&copy.asked, &copy.reported}) {
+    change->source = &source;
+    change->source_first = source_first;
+  }
+  copy.reported.refused = true;
+  return copy;
+}
+
+void FileHistory::OnCopied(const FileCopy& copy, uint64_t cells, bool exact) {
+  copy.asked.refused = exact || cells == 0 || cells == copy.asked.cells;
+  if (cells == 0) return;
+  copy.reported.refused = false;
+  copy.reported.cells = cells;
+  Place(copy.reported, *copy.asked.first);
 }
 
 void FileHistory::Grow(uint64_t cells) {
@@ -35,6 +55,7 @@ void FileHistory::Grow(uint64_t cells) {
 void FileHistory::Place(FileChange& change, uint64_t first) {
   Grow(first + change.cells);
   change.first = first;
+  if (change.kind == kCopy) copies_.push_back(&change);
   for (uint64_t at = first; at < (change.kind == kTruncate ? cells_.size() : change.end()); ++at)
     cells_[at].Add(&change);
 }
@@ -54,11 +75,12 @@ bool FileHistory::MayBeCut(uint64_t size, Tick after, Tick before) const {
 
 std::string FileHistory::Acknowledge(FileChange& change) {
   change.acknowledged = std::min(change.acknowledged, timeline_.Now());
-  if (timeline_.MayLose()) return {};
+  if (timeline_.LossOf(change.began) != Excuse::kNone) return {};
   if (!change.missed_by.empty())
     return change.name + " is acknowledged, but was missing for " + change.missed_by;
   for (const FileChange& other : changes_) {
-    if (&other == &change || change.kind != kAppend || other.kind != kAppend || other.acknowledged == kNever)
+    if (&other == &change || change.kind != kAppend || other.kind != kAppend ||
+        other.acknowledged == kNever || timeline_.LossOf(other.began) != Excuse::kNone)
       continue;
     const uint64_t overlap = std::max(*change.first, *other.first);
     if (overlap < std::min(change.end(), other.end()) &&
@@ -68,12 +90,17 @@ std::string FileHistory::Acknowledge(FileChange& change) {
   return {};
 }
 
-void FileHistory::OnSynced(Tick began, const std::vector<FileChange*>& own) {
+Excuse FileHistory::OnSynced(Tick began, const std::vector<FileChange*>& own) {
+  for (FileChange* change : own) change->synced_by_writer = true;
+  Excuse too_late = Excuse::kNone;
   for (FileChange& change : changes_) {
     const bool covered = change.acknowledged < began || std::ranges::count(own, &change) != 0;
-    if (covered && !timeline_.MayHaveLost(change.began))
-      change.synced = std::min(change.synced, timeline_.Now());
+    if (!covered || change.synced != kNever) continue;
+    const Excuse loss = timeline_.LossOf(change.began);
+    if (loss == Excuse::kNone) change.synced = timeline_.Now();
+    too_late = FirstExcuse(too_late, loss);
   }
+  return too_late;
 }
 
 bool FileHistory::IsLast(const FileChange& change) const {
@@ -81,15 +108,41 @@ bool FileHistory::IsLast(const FileChange& change) const {
       changes_, [&](const FileChange& each) { return &each == &change || each.ended < change.began; });
 }
 
+FileChange* FileHistory::WriteOf(Cell cell) {
+  const auto write = std::ranges::lower_bound(changes_, cell.write, {}, &Change::began);
+  return cell.write != 0 && write != changes_.end() && write->value == cell.write ? &*write : nullptr;
+}
+
+bool FileHistory::Explains(const FileChange& change, uint64_t at, Cell cell) {
+  if (change.kind != kCopy)
+    return change.value == cell.write && (cell == Cell() || *change.first + cell.index == at);
+  // True for now, since two copies that run at once may be each other's sources.
+  const auto [known, fresh] = explained_.try_emplace({change.began, at, cell.write, cell.index}, true);
+  if (!fresh) return known->second;
+  const Tick ended = std::min(change.ended, change.process->died);
+  const Observation read{change.name, change.process, change.began, ended, /*binds=*/false, /*real=*/false};
+  const bool explains = known->second =
+      change.source->ObserveCell(at - *change.first + change.source_first, cell, read).empty();
+  if (ended == kNever) explained_.erase(known);
+  return explains;
+}
+
 std::string FileHistory::ObserveCell(uint64_t at, Cell cell, const Observation& read) {
-  if (cell != Cell()) {
-    const auto write = std::ranges::lower_bound(changes_, cell.write, {}, &Change::began);
-    if (write == changes_.end() || write->value != cell.write || cell.index > at)
-      return "bytes of another file";
-    if (!write->first) Place(*write, at - cell.index);
+  const bool copied_to = std::ranges::any_of(
+      copies_, [at](const FileChange* copy) { return *copy->first <= at && at < copy->end(); });
+  FileChange* write = WriteOf(cell);
+  if (write != nullptr && !write->first) {
+    if (copied_to || !read.real) return {};  // it does not tell where that append went
+    if (cell.index <= at) Place(*write, at - cell.index);
+  }
+  if (cell != Cell() && !copied_to) {
+    if (write == nullptr || cell.index > at) return "bytes of another file";
     if (*write->first + cell.index != at) return write->name + " at a wrong offset";
   }
-  return cells_[at].Observe(cell.write, read, timeline_);
+  return cells_[at].Observe(cell.write, read, timeline_, [&](const Change& change) {
+    // All but the initial state are changes of this file.
+    return change.began == 0 ? cell == Cell() : Explains(static_cast<const FileChange&>(change), at, cell);
+  });
 }
 
 std::string FileHistory::Observe(const FileView& view, const Observation& read) {
@@ -101,7 +154,24 @@ std::string FileHistory::Observe(const FileView& view, const Observation& read) 
       return fmt::format("in cell {}{}, {} sees {}", at, at < end ? "" : " beyond the end", read.reader,
                          wrong);
   }
-  return view.at_end && !view.cells.empty() && !timeline_.MayLose() ? ObserveSize(end, read) : "";
+  return view.at_end && !view.cells.empty() && timeline_.AnyLoss() == Excuse::kNone ? ObserveSize(end, read)
+                                                                                    : "";
+}
+
+Excuse FileHistory::ExcuseOf(const FileView& view, const Observation& read) const {
+  if (timeline_.AnyLoss() == Excuse::kNone) return Excuse::kNone;
+  const uint64_t end = view.at_end ? cells_.size() : std::min(cells_.size(), view.first + view.cells.size());
+  Excuse excuse = Excuse::kNone;
+  for (uint64_t at = view.first; at < end && excuse == Excuse::kNone; ++at)
+    excuse = cells_[at].ExcuseOf(read, timeline_);
+  return excuse;
+}
+
+bool FileHistory::ShowsCopy(const FileView& view, const Observation& read) const {
+  return std::ranges::any_of(copies_, [&](const FileChange* copy) {
+    return copy->succeeded < read.began && *copy->first < view.first + view.cells.size() &&
+           view.first < copy->end();
+  });
 }
 
 std::string FileHistory::CheckEnd(const FileView& whole) const {
@@ -110,16 +180,37 @@ std::string FileHistory::CheckEnd(const FileView& whole) const {
   // A truncation that a power cut undid may uncover a hole.
   const bool explained = std::ranges::any_of(changes_, [&](const FileChange& each) {
     if (each.kind == kTruncate) return *each.first != 0 && *each.first <= size;
-    return each.kind == kPunch && *each.first < size && size <= each.end();
+    return (each.kind == kPunch || each.kind == kCopy) && !each.refused && *each.first < size &&
+           size <= each.end();
   });
   return explained ? "" : fmt::format("it ends at cell {} in zeros that nobody wrote", size);
 }
 
-bool FileHistory::LacksLastWrite(const FileView& whole) const {
-  if (changes_.empty()) return false;
+const FileChange* FileHistory::LastWrite() const {
+  if (changes_.empty()) return nullptr;
   const FileChange& last = changes_.back();
-  if (last.value == 0 || last.acknowledged == kNever || !IsLast(last)) return false;
-  return last.end() > whole.cells.size() || whole.cells[last.end() - 1].write != last.value;
+  return last.value != 0 && last.acknowledged != kNever && IsLast(last) ? &last : nullptr;
+}
+
+bool FileHistory::IsCutOff(const FileChange& change, uint64_t size, const Observation& read) const {
+  return change.kind != kPunch && change.first && change.end() > size && change.synced < read.began &&
+         !MayBeCut(size + 1, change.began, read.ended);
+}
+
+// No replica records growth without bytes, and a close does not wait for the master. The cells show whether
+// more than a hole is missing.
+Excuse FileHistory::WhyGrowthMayBeLost(const FileChange& change) const {
+  if (change.kind == kTruncate) return Excuse::kGrownByTruncation;
+  return ExcuseIf(change.kind == kCopy && !change.synced_by_writer && timeline_.ClientLostAfter(change.began),
+                  Excuse::kGrownByHole);
+}
+
+Excuse FileHistory::ExcuseOfSize(uint64_t size, const Observation& read) const {
+  Excuse excuse = timeline_.AnyLoss();
+  for (const FileChange& each : changes_) {
+    if (excuse == Excuse::kNone && IsCutOff(each, size, read)) excuse = WhyGrowthMayBeLost(each);
+  }
+  return excuse;
 }
 
 std::string FileHistory::ObserveSize(uint64_t size, const Observation& read) const {
@@ -131,8 +222,7 @@ std::string FileHistory::ObserveSize(uint64_t size, const Observation& read) con
   for (const FileChange& each : changes_) {
     if (each.kind == kPunch || each.refused || each.ended < cut) continue;
     explained |= !each.first || each.end() == size || (*each.first < size && size < each.end());
-    if (each.first && each.end() > size && each.synced < read.began && each.kind != kTruncate &&
-        !MayBeCut(size + 1, each.began, read.ended))
+    if (IsCutOff(each, size, read) && WhyGrowthMayBeLost(each) == Excuse::kNone)
       return fmt::format("{} sees {} cells, fewer than after the synced {}", read.reader, size, each.name);
   }
   return explained ? ""

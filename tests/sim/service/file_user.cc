@@ -47,8 +47,14 @@ void FileUser::Act(OpenFile& file) {
   if (!file.flags.write || world_.Chance(150)) return Read(file);
   if (world_.Chance(options_.truncate_permille)) return Truncate(file);
   if (options_.holes && world_.Chance(30)) return Punch(file);
-  Write(file);
+  const bool copies = options_.copies && !file.flags.append && world_.Chance(500);
+  if (!copies || !Copy(file)) Write(file);
   if (world_.Chance(250)) Flushed(file, "flush", file.app.client.Flush(file.handle));
+}
+
+uint64_t FileUser::NextPosition(const OpenFile& file) {
+  return file.size < options_.span_cells && world_.Chance(500) ? file.size
+                                                               : world_.Random(options_.span_cells);
 }
 
 void FileUser::Write(OpenFile& file) {
@@ -56,8 +62,7 @@ void FileUser::Write(OpenFile& file) {
   uint64_t cells = world_.Between(1, 4);
   if (world_.Chance(options_.large_permille))
     cells = world_.Chance(80) ? kSplitCells : world_.Between(16, 80);
-  const uint64_t first =
-      file.size < options_.span_cells && world_.Chance(500) ? file.size : world_.Random(options_.span_cells);
+  const uint64_t first = NextPosition(file);
   FileHistory& history = HistoryOf(file.inode);
   FileChange& change = file.flags.append
                            ? history.Begin(file.app.process, FileChange::Kind::kAppend, std::nullopt, cells)
@@ -70,10 +75,62 @@ void FileUser::Write(OpenFile& file) {
     world_.Mark("a file was appended to");
     site_.Require(InodeName(file.inode), history.OnAppended(change, *offset / kCellBytes));
   }
-  if (!EndBuffered(file, change, offset.status())) return;
+  if (EndBuffered(file, change, offset.status())) Landed(file, change);
+}
+
+void FileUser::Landed(OpenFile& file, FileChange& change) {
   file.size = std::max(file.size, change.end());
-  if (file.flags.direct || file.flags.sync) site_.Require(InodeName(file.inode), history.Acknowledge(change));
-  if (file.flags.sync) history.OnSynced(0, {&change});
+  if (file.flags.direct || file.flags.sync) Acknowledge(file.inode, change);
+  if (file.flags.sync) site_.Judge(Checked::kSyncs, HistoryOf(file.inode).OnSynced(0, {&change}));
+}
+
+void FileUser::Acknowledge(InodeId inode, FileChange& change) {
+  site_.Judge(Checked::kAcknowledgements, site_.timeline.LossOf(change.began));
+  site_.Require(InodeName(inode), HistoryOf(inode).Acknowledge(change));
+}
+
+bool FileUser::Copy(OpenFile& file) {
+  const App& app = file.app;
+  const Result<client::Entry> entry = names_.Lookup(app, kFileNames[world_.Random(options_.files)]);
+  if (!entry.ok() || entry->attr.size == 0) return false;
+  const InodeId inode = entry->attr.inode;
+  const Result<client::Handle> handle = app.client.Open(app.caller, inode, {});
+  if (!site_.Note(app, "open of " + InodeName(inode), handle.status())) return false;
+  for (int64_t left = world_.Between(1, 4); left > 0; --left)
+    CopyFrom({app, inode, *handle, {}, entry->attr.size / kCellBytes}, file);
+  site_.Note(app, "close of " + InodeName(inode), app.client.Close(*handle));
+  return true;
+}
+
+void FileUser::CopyFrom(const OpenFile& source, OpenFile& file) {
+  const App& app = file.app;
+  const uint64_t from = world_.Chance(300) ? 0 : world_.Random(source.size);
+  const uint64_t first = NextPosition(file);
+  uint64_t cells = world_.Between(1, world_.Chance(500) ? 8 : 160);
+  if (source.inode == file.inode) cells = std::min(cells, std::max(from, first) - std::min(from, first));
+  if (cells == 0) return;
+  FileHistory& history = HistoryOf(file.inode);
+  const FileCopy copy = history.BeginCopy(app.process, first, cells, HistoryOf(source.inode), from);
+  replicas_.OnCopy(&copy.asked);
+  world_.Trace(fmt::format("{} in {} begins, {} cells at {} from {} of {}", copy.reported.name,
+                           InodeName(file.inode), cells, first, from, InodeName(source.inode)));
+  const uint64_t copied_here = app.client.Stats().bytes_copied_here;
+  const Result<uint64_t> bytes = app.client.CopyRange(source.handle, from * kCellBytes, file.handle,
+                                                      first * kCellBytes, cells * kCellBytes);
+  copy.asked.ended = site_.timeline.Now();
+  if (bytes.ok() && (*bytes % kCellBytes != 0 || *bytes > cells * kCellBytes))
+    world_.Fail(fmt::format("{} reports {} bytes", copy.reported.name, *bytes));
+  if (bytes.ok()) history.OnCopied(copy, *bytes / kCellBytes, /*exact=*/!site_.errors_allowed);
+  if (bytes.ok() && *bytes == 0) {
+    copy.reported.ended = copy.asked.ended;
+    return Observe(source.inode, {.first = from, .at_end = true},
+                   {copy.reported.name, &app.process, copy.asked.began, copy.asked.ended, /*binds=*/false});
+  }
+  if (!EndBuffered(file, copy.reported, bytes.status())) return;
+  world_.Mark(source.inode == file.inode ? "a range was copied within a file"
+                                         : "a range was copied between files");
+  Landed(file, copy.reported);
+  if (app.client.Stats().bytes_copied_here != copied_here) world_.Mark("a copy went through its client");
 }
 
 void FileUser::Punch(OpenFile& file) {
@@ -123,9 +180,10 @@ std::vector<FileChange*> FileUser::Flushed(OpenFile& file, const std::string& ca
   FileHistory& history = HistoryOf(file.inode);
   for (FileChange* change : changes) {
     world_.Mark("a write was acknowledged");
-    site_.Require(subject, history.Acknowledge(*change));
-    // A later change may have replaced it in the buffer.
-    if (change->value != 0 && history.IsLast(*change) && !replicas_.HasQuorum(change->value))
+    Acknowledge(file.inode, *change);
+    if (change->value != 0 &&
+        site_.Judge(Checked::kWriteQuorums, ExcuseIf(!history.IsLast(*change), Excuse::kReplacedInBuffer)) &&
+        !replicas_.HasQuorum(change->value))
       site_.Require(subject, change->name + " is acknowledged before a quorum has it");
   }
   return changes;
@@ -137,7 +195,7 @@ void FileUser::Sync(OpenFile& file) {
   const std::vector<FileChange*> own = Flushed(file, "fsync", status);
   if (!status.ok()) return;
   world_.Mark("an fsync returned");
-  HistoryOf(file.inode).OnSynced(began, own);
+  site_.Judge(Checked::kSyncs, HistoryOf(file.inode).OnSynced(began, own));
 }
 
 Result<FileView> FileUser::ReadCells(const App& app, client::Handle handle, uint64_t first, uint64_t cells) {
@@ -161,7 +219,24 @@ void FileUser::Read(OpenFile& file) {
 }
 
 void FileUser::Observe(InodeId inode, const FileView& view, const Observation& read) {
-  site_.Require(InodeName(inode), HistoryOf(inode).Observe(view, read));
+  FileHistory& history = HistoryOf(inode);
+  site_.Require(InodeName(inode), history.Observe(view, read));
+  const Excuse excuse = history.ExcuseOf(view, read);
+  site_.Judge(Checked::kFileReads, excuse);
+  if (history.ShowsCopy(view, read)) site_.Judge(Checked::kCopies, excuse);
+  site_.Judge(Checked::kReadOrder, site_.timeline.AnyLoss());
+  if (view.at_end && !view.cells.empty())
+    site_.Judge(Checked::kSizes, history.ExcuseOfSize(view.first + view.cells.size(), read));
+}
+
+void FileUser::CheckLossIsListed(const App& app, InodeId inode, const FileView& whole) {
+  const FileChange* last = HistoryOf(inode).LastWrite();
+  if (last == nullptr) return;
+  const bool unknown = site_.timeline.MasterForgotOrRecoveredSince(last->began);
+  if (!site_.Judge(Checked::kRollbackList, ExcuseIf(unknown, Excuse::kMasterForgot))) return;
+  if (last->end() <= whole.cells.size() && whole.cells[last->end() - 1].write == last->value) return;
+  if (reported_.insert(inode).second && app.client.ReportRollbacks(app.caller, inode).ok())
+    site_.Require(InodeName(inode), "it lost an acknowledged write, and is not listed");
 }
 
 Result<FileView> FileUser::ReadWhole(const App& app, const client::Attributes& file) {
@@ -182,9 +257,7 @@ Status FileUser::Verify(const App& app) {
     Observe(entry->attr.inode, view, {"the last read", &app.process, began, site_.timeline.Now()});
     const InodeId inode = entry->attr.inode;
     site_.Require(InodeName(inode), HistoryOf(inode).CheckEnd(view));
-    if (site_.timeline.MasterForgotSince(0) || !HistoryOf(inode).LacksLastWrite(view)) continue;
-    if (reported_.insert(inode).second && app.client.ReportRollbacks(app.caller, inode).ok())
-      site_.Require(InodeName(inode), "it lost an acknowledged write, and is not listed");
+    CheckLossIsListed(app, inode, view);
   }
   return Status::Ok();
 }

@@ -1,4 +1,5 @@
-// Opens a few shared files, and writes, appends to, truncates, punches, syncs and reads them.
+// Opens a few shared files, and writes, appends to, truncates, punches, syncs and reads them, and copies
+// ranges between and within them.
 //
 // Thread-safety: as Workload.
 #pragma once
@@ -24,6 +25,7 @@ class FileUser final : public Workload {
     int truncate_permille = 60;
     int large_permille = 100;  // writes that are relayed, and may be split
     bool holes = true;         // otherwise files are only appended to and emptied
+    bool copies = false;       // needs `holes`
   };
 
   FileUser(const Site* site, NameUser* names, ReplicaWatch* replicas, Options options)
@@ -51,13 +53,21 @@ class FileUser final : public Workload {
   }
   Result<OpenFile> Open(const App& app);
   void Act(OpenFile& file);
+  uint64_t NextPosition(const OpenFile& file);
   void Write(OpenFile& file);
   void Punch(OpenFile& file);
+  // False if it found no source.
+  bool Copy(OpenFile& file);
+  void CopyFrom(const OpenFile& source, OpenFile& file);
   void Truncate(OpenFile& file);
   void Read(OpenFile& file);
   void Sync(OpenFile& file);
   Result<FileView> ReadCells(const App& app, client::Handle handle, uint64_t first, uint64_t cells);
   bool EndBuffered(OpenFile& file, FileChange& change, const Status& status);
+  // After a write or copy that succeeded.
+  void Landed(OpenFile& file, FileChange& change);
+  void Acknowledge(InodeId inode, FileChange& change);
+  void CheckLossIsListed(const App& app, InodeId inode, const FileView& whole);
   // Returns what was acknowledged.
   std::vector<FileChange*> Flushed(OpenFile& file, const std::string& call, const Status& status);
 

@@ -9,7 +9,6 @@
 namespace cairn::sim::service {
 
 GrantWatch::GrantWatch(Cluster* cluster) : cluster_(*cluster), world_(cluster->world) {
-  if (!cluster->single || cluster->Has(kRestore) || cluster->options.focus == Focus::kStaleMaster) return;
   cluster->gateway.to_client.emplace_back([this](Connection&, proto::MasterMessage& message) {
     if (message.has_hello_reply()) CheckGreeting(message.hello_reply());
     OnReply(message.reply());
@@ -24,11 +23,17 @@ GrantWatch::GrantWatch(Cluster* cluster) : cluster_(*cluster), world_(cluster->w
   LookForever();
 }
 
+Excuse GrantWatch::WhyDiskIsNoWitness() const {
+  return FirstExcuse(ExcuseIf(!cluster_.single, Excuse::kSeveralMasters),
+                     ExcuseIf(cluster_.timeline.restored, Excuse::kRestored),
+                     ExcuseIf(cluster_.options.focus == Focus::kStaleMaster, Excuse::kStaleMasters));
+}
+
 void GrantWatch::OnReply(const proto::Reply& reply) {
   const bool of_entry = reply.has_entry();
   const uint64_t file = (of_entry ? reply.entry().attr() : reply.layout().attr()).inode();
   for (const proto::Lease& lease : reply.leases()) {
-    if (lease.inode() != file) continue;
+    if (lease.inode() != file || !world_.cases.Judge(Checked::kGrants, WhyDiskIsNoWitness())) continue;
     CheckRevocationIsDurable(lease);
     for (const proto::ChunkLayout& layout : of_entry ? reply.entry().layout() : reply.layout().chunks()) {
       if (lease.mode() == proto::LEASE_WRITE) CheckConfigurationIsDurable(layout);
@@ -38,6 +43,7 @@ void GrantWatch::OnReply(const proto::Reply& reply) {
 }
 
 void GrantWatch::LookForever() {
+  if (WhyDiskIsNoWitness() != Excuse::kNone) return;
   world_.At(world_.now() + 100, [this] { LookForever(); });
   master::TestMaster* core = cluster_.masters.core();
   if (core == nullptr) return;
@@ -49,7 +55,7 @@ void GrantWatch::LookForever() {
 }
 
 void GrantWatch::CheckGreeting(const proto::HelloReply& hello) {
-  if (hello.status().code() != 0) return;
+  if (hello.status().code() != 0 || !world_.cases.Judge(Checked::kGrants, WhyDiskIsNoWitness())) return;
   const Tick before = std::exchange(greeted_[SessionId(hello.session())], cluster_.timeline.Now());
   if (before != 0 && cluster_.timeline.MasterForgotSince(before) && !hello.forgot())
     world_.Fail(

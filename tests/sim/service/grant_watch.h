@@ -17,6 +17,7 @@ class GrantWatch {
   explicit GrantWatch(Cluster* cluster);
 
  private:
+  Excuse WhyDiskIsNoWitness() const;
   void OnReply(const proto::Reply& reply);
   void LookForever();
   void CheckGreeting(const proto::HelloReply& hello);

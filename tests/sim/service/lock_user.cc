@@ -105,9 +105,11 @@ void LockUser::ChangeLock(const App& app, Program& program) {
     if (hold.program != &program || hold.released || hold.byte < request.start || hold.byte > last) continue;
     const bool lowers = request.kind < hold.kind;
     hold.released = request.flock ? request.kind != hold.kind : lowers && applied;
-    program.downgrade_failed |= lowers && !status.ok();
+    if (lowers && !status.ok()) program.failed_downgrade = std::min(program.failed_downgrade, asked);
     // The old master may have granted the downgrade, so only writers were kept out during the call.
-    if (lowers && !hold.released && site_.timeline.NewMasterSince(asked)) {
+    if (lowers && !hold.released &&
+        !site_.Judge(Checked::kLockDowngrades,
+                     ExcuseIf(site_.timeline.NewMasterSince(asked), Excuse::kDowngradeMetFailover))) {
       hold.released = true;
       taken_back.push_back({&program, hold.byte, LockKind::kShared, hold.asked, hold.granted});
       taken_back.push_back({&program, hold.byte, LockKind::kExclusive, asked, site_.timeline.Now()});
@@ -139,17 +141,21 @@ bool LockUser::Confirm(const App& app, const Program& program) {
   std::array<std::byte, 1> byte{};
   const Status status = app.client.Read(program.request.handle, 0, byte).status();
   const std::string owner = fmt::format("owner {}", program.request.owner);
+  const bool downgraded = site_.timeline.NewMasterSince(program.failed_downgrade);
+  const bool must_keep = site_.Judge(
+      Checked::kKeptLocks,
+      FirstExcuse(ExcuseIf(downgraded, Excuse::kDowngradeMetFailover),
+                  ExcuseIf(site_.timeline.ClientLostSince(program.began_ms), Excuse::kClientLost)));
   if (status.code() == StatusCode::kIoError) {
     site_.world.Mark("a program was told of a lost lock");
-    if (program.downgrade_failed) return false;
-    if (!site_.timeline.ClientLostSince(program.began_ms))
-      site_.Require("locks", owner + " lost a lock, although no session lapsed");
+    if (must_keep) site_.Require("locks", owner + " lost a lock, although no session lapsed");
+    if (downgraded) return false;
   }
   if (!site_.Note(app, owner + " reads", status)) return false;
   for (Hold& hold : holds_) {
     if (hold.program != &program || hold.released) continue;
     hold.confirmed = began;
-    CheckExclusion(hold);
+    if (site_.Judge(Checked::kLockExclusion)) CheckExclusion(hold);
   }
   return true;
 }

@@ -30,7 +30,7 @@ class LockUser final : public Workload {
     InodeId file;
     client::LockRequest request;  // its latest
     int64_t began_ms = 0;
-    bool downgrade_failed = false;
+    Tick failed_downgrade = kNever;  // when the first was asked for
     bool ended = false;
   };
   // A lock on one byte. It began between `asked` and `granted`, and lasted at least until `confirmed`.

@@ -38,6 +38,7 @@ void LogChecker::OnTermBegun(const MasterTerm& term, const proto::LogPosition& s
 }
 
 void LogChecker::OnOutput(const MasterTerm& term, const proto::LogPosition& store) {
+  world_.cases.Judge(Checked::kLeaders);
   answered_ = std::max(answered_, master::LogOffset(store));
   if (term.epoch < newest_.epoch) {
     world_.Fail(fmt::format("two leaders: {} sends output in epoch {} after {} began epoch {}",

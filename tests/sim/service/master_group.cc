@@ -137,7 +137,8 @@ void MasterGroup::RestoreEtcd(const master::ModelKv& snapshot) {
 void MasterGroup::UndoRestore() { etcd_.model() = *std::exchange(before_restore_, std::nullopt); }
 
 void MasterGroup::CheckEtcd() {
-  if (before_restore_) return;
+  if (!world_.cases.Judge(Checked::kLog, ExcuseIf(before_restore_.has_value(), Excuse::kEtcdRestored)))
+    return;
   checker_.OnHead(etcd_.Head());
   const uint64_t trimmed = etcd_.Trimmed();
   if (std::exchange(checked_trim_, trimmed) == trimmed) return;

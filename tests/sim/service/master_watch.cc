@@ -10,7 +10,6 @@
 #include "master/state/chunks/cuts.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
-#include "master/state/tenants/usage_records.h"
 #include "tests/sim/service/name_user.h"
 
 namespace cairn::sim::service {
@@ -20,8 +19,8 @@ MasterWatch::MasterWatch(Cluster* cluster) : cluster_(*cluster), world_(cluster-
     if (message.has_hello()) sessions_at_[&end] = {};
     if (message.has_request()) asking_[end.peer()] = std::max(asking_[end.peer()], sessions_at_[&end]);
     OnRequest(message.request());
-    CheckSeals(message.recall_reply().commit());
-    for (const auto& commit : message.request().write_back().commits()) CheckSeals(commit);
+    quota_.CheckSeals(message.recall_reply().commit());
+    for (const auto& commit : message.request().write_back().commits()) quota_.CheckSeals(commit);
     return true;
   });
   cluster->gateway.to_client.emplace_back([this](Connection& end, proto::MasterMessage& message) {
@@ -89,6 +88,7 @@ void MasterWatch::CheckCommitted(const proto::MasterMessage& message) {
   if (core == nullptr || !message.has_reply()) return;
   const bool changed = message.reply().has_entry() || message.reply().has_remove() ||
                        message.reply().has_transaction() || message.reply().has_write_back();
+  if (changed) world_.cases.Judge(Checked::kAnswers);
   if (changed && message.reply().log_index() > core->parts().log.committed_index())
     world_.Fail(fmt::format("command {} is answered before it is committed", message.reply().log_index()));
   if (message.reply().has_remove() && core->sessions().InGrace(core->now()))
@@ -121,7 +121,7 @@ void MasterWatch::LookForever() {
   if (cluster_.masters.committing()) return;
   LookAtSessions();
   CheckRecalls();
-  CheckQuota();
+  quota_.CheckUsage();
 }
 
 // A session that the master has ended is over from then on, whenever its client hears of it.
@@ -147,6 +147,7 @@ void MasterWatch::CheckRecalls() {
   for (const auto& [id, session] : core.sessions().all()) {
     for (const master::RecallOrder& order : core.leases().PendingRecalls(id)) {
       const std::pair key(id, order.number.value());
+      if (!before.contains(key)) world_.cases.Judge(Checked::kRecalls);
       recalls_[key] = before.contains(key) ? before.at(key) : world_.now();
       if (world_.now() - recalls_[key] < kRecallMs) continue;
       world_.Fail(fmt::format("session {} has its lease on inode {} {} ms after the recall", id.value(),
@@ -155,57 +156,13 @@ void MasterWatch::CheckRecalls() {
   }
 }
 
-// Recovery and repair fill holes, and a restore keeps newer bytes. Neither is refused for a quota.
-bool MasterWatch::UsageIsExact() const {
-  return cluster_.without_holes && !cluster_.timeline.MayLose() && !cluster_.Has(kRestore);
-}
-
-void MasterWatch::CheckSeals(const proto::InodeCommit& commit) {
-  for (const auto& seal : commit.seals()) {
-    if (!UsageIsExact() || seal.never_begun() || seal.allocated_bytes() >= seal.length()) continue;
-    world_.Fail(fmt::format("chunk {} is charged for {} of its {} bytes", seal.chunk(),
-                            seal.allocated_bytes(), seal.length()));
-  }
-}
-
-void MasterWatch::CheckQuota() {
-  if (!UsageIsExact()) return;
-  // A new master does not know the credit of a writer that stays away, or lapses before it has returned it.
-  master::Components& parts = cluster_.masters.core()->parts();
-  const bool unknown = std::exchange(credit_was_unknown_, parts.credits.Uncertain({kRootInode}));
-  // If a request waits for its files, the session lapses and ends between two checks.
-  for (const SessionId id : std::exchange(absent_writers_, {}))
-    credit_forgotten_ |= parts.sessions.Find(id) == nullptr;
-  for (const auto& [id, session] : parts.sessions.all()) {
-    const bool writes = parts.leases.WriteLeaseCount(id) > 0;
-    if (session.unclaimed && writes) absent_writers_.insert(id);
-    credit_forgotten_ |= session.courtesy && (session.unclaimed || (unknown && writes));
-  }
-  // The credit of a file under recovery is unknown to a new master, and written off after two seconds.
-  master::TestMaster& core = *cluster_.masters.core();
-  const bool new_master = std::exchange(quota_checked_in_, core.incarnation()) != core.incarnation();
-  if (std::ranges::none_of(master::AllWriteLeases(core.txn(), {}, SIZE_MAX), &master::WriteLease::vanished)) {
-    recovered_ms_ = world_.now();
-  } else {
-    credit_forgotten_ |= new_master || world_.now() - recovered_ms_ >= 2'000;
-  }
-  if (credit_forgotten_) return;
-  const auto quota = master::LoadQuota(core.txn(), kRootInode);
-  if (!quota) return;
-  // A deleted file stops counting with its last hold, and counts again if somebody has opened it meanwhile.
-  uint64_t deleted_bytes = 0;
-  for (const InodeId orphan : master::Orphans(core.txn(), {}, SIZE_MAX)) {
-    if (const auto charge = master::LoadCharge(core.txn(), orphan))
-      deleted_bytes += charge->usage[master::Usage::kAllocated];
-  }
-  if (quota->used().bytes > quota->limit.bytes + deleted_bytes)
-    world_.Fail(fmt::format("{} bytes are used of a quota of {}", quota->used().bytes, quota->limit.bytes));
-}
-
 // Promise 5, for as long as nobody has been told to erase the chunk.
 void MasterWatch::CheckTombstones(InodeId inode) {
   master::TestMaster* core = cluster_.masters.core();
-  if (core == nullptr || cluster_.timeline.ServerForgot()) return;
+  const Excuse excuse =
+      FirstExcuse(ExcuseIf(core == nullptr, Excuse::kNoSettledLeader),
+                  ExcuseIf(cluster_.timeline.ServerForgotSinceHealing(), Excuse::kServerForgot));
+  if (!world_.cases.Judge(Checked::kTombstones, excuse)) return;
   const bool sliced =
       master::InodeRecordOf(core->txn(), inode).value_or(proto::InodeRecord()).cut().tombstoned();
   if (sliced) world_.Mark("a file was deleted in slices");
@@ -244,11 +201,14 @@ master::TestMaster* MasterWatch::SettledLeader(InodeId inode) {
 
 void MasterWatch::CheckLease(NodeId client, InodeId inode) {
   master::TestMaster* core = SettledLeader(inode);
-  if (core == nullptr) return;
+  if (core == nullptr) return void(world_.cases.Judge(Checked::kCachedLeases, Excuse::kNoSettledLeader));
   // After a restart, a writer on record may have given its lease back before this one was granted. It waits.
   const master::HeldLease* own = core->leases().Find(inode, asking_[client]);
   const SessionId writer = core->leases().Writer(inode);
-  if ((own != nullptr && own->recalled) || !writer || writer == asking_[client]) return;
+  if (!world_.cases.Judge(Checked::kCachedLeases,
+                          ExcuseIf(own != nullptr && own->recalled, Excuse::kLeaseRecalled)))
+    return;
+  if (!writer || writer == asking_[client]) return;
   world_.Fail(fmt::format("{} uses a lease on inode {}, which session {} may write", NodeName(client),
                           inode.value(), writer.value()));
 }
@@ -263,13 +223,19 @@ void MasterWatch::Inspect(NodeId node, client::ClientImpl& client, const Site& s
     InodeId cached;
     const Known known = client.cache_for_tests().FindName(site.directory, name, &cached);
     master::TestMaster* core = SettledLeader(site.directory);
-    if (core == nullptr || site.rolled_back) return;
+    if (core == nullptr || site.rolled_back) {
+      if (known != Known::kUnknown) site.Judge(Checked::kCachedNames, Excuse::kNoSettledLeader);
+      return;
+    }
     const InodeId stored(
         master::LoadDentry(core->txn(), site.directory, name).value_or(proto::DentryRecord()).inode());
     const master::HeldLease* held = core->leases().Find(site.directory, asking_[node]);
     const bool not_told = cluster_.timeline.MasterForgotLately() &&
                           (!session.Connected() || (held != nullptr && held->recalled));
-    if (known != Known::kUnknown && answered && session.requests() == requests && !not_told &&
+    if (known != Known::kUnknown &&
+        site.Judge(Checked::kCachedNames, FirstExcuse(ExcuseIf(!answered || session.requests() != requests,
+                                                               Excuse::kRequestUnderWay),
+                                                      ExcuseIf(not_told, Excuse::kMasterForgot))) &&
         cached != stored)
       world_.Fail(fmt::format("{} caches inode {} under the name {}; the master has {}", NodeName(node),
                               cached.value(), name, stored.value()));

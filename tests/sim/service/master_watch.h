@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "tests/sim/service/cluster.h"
+#include "tests/sim/service/quota_watch.h"
 
 namespace cairn::sim::service {
 
@@ -27,23 +28,16 @@ class MasterWatch {
   void LookAtSessions();
   void CheckCuts(const proto::Reply& reply);
   void CheckRecalls();
-  bool UsageIsExact() const;
-  void CheckSeals(const proto::InodeCommit& commit);
-  void CheckQuota();
   void CheckTombstones(InodeId inode);
   void CheckLease(NodeId client, InodeId inode);
   // Null while it does not know what it has given out.
   master::TestMaster* SettledLeader(InodeId inode);
 
   std::map<std::pair<uint64_t, InodeId>, uint64_t>
-      cut_at_;                // by incarnation: a log index at which it was pending
-  int64_t recovered_ms_ = 0;  // when no file was under recovery
-  bool credit_forgotten_ = false;
-  bool credit_was_unknown_ = false;     // at the previous check
-  std::set<SessionId> absent_writers_;  // likewise
-  uint64_t quota_checked_in_ = 0;       // an incarnation of the master
+      cut_at_;  // by incarnation: a log index at which it was pending
   Cluster& cluster_;
   World& world_;
+  QuotaWatch quota_{&cluster_};
   std::map<NodeId, SessionId> sessions_;
   std::map<const Connection*, SessionId> sessions_at_;
   std::map<NodeId, SessionId> asking_;  // the newest with a request: a late hello opens one that nobody uses

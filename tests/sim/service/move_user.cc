@@ -40,7 +40,9 @@ Status MoveUser::Prepare(const App& app) {
 
 void MoveUser::Step(const App& app) {
   World& world = site_.world;
-  for (int64_t calls = world.Between(1, 5); calls > 0 && history_.open_calls() < kMostOpenMoves; --calls) {
+  for (int64_t calls = world.Between(1, 5); calls > 0; --calls) {
+    if (history_.open_calls() >= kMostOpenMoves)
+      return void(site_.Judge(Checked::kMoves, Excuse::kTooManyOpenCalls));
     const std::string tree = history_.some_state();
     size_t from = world.Random(tree.size());
     const size_t to = world.Random(tree.size());
@@ -220,7 +222,8 @@ void MoveUser::Judge(const App& app, const std::string& what, int call, const st
   const std::string text =
       fmt::format("{}: {} gives '{}' in a tree like {}", app.name(), what, outcome, history_.some_state());
   site_.world.Trace(text);
-  if (!possible.empty() && !site_.timeline.MasterForgotSince(0))
+  if (site_.Judge(Checked::kMoves, ExcuseIf(site_.timeline.MasterForgotSince(0), Excuse::kMasterForgot)) &&
+      !possible.empty())
     site_.Require("moves", fmt::format("{}, instead of {}", text, possible));
 }
 

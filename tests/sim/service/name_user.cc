@@ -22,7 +22,7 @@ void NameUser::Step(const App& app) {
   } else if (const Tick began = site_.timeline.Now();
              site_.Note(app, "sync of the names", app.client.FsyncInode(site_.directory))) {
     for (Change& change : changes_) {
-      if (change.succeeded < began && !site_.timeline.MayHaveLost(change.began))
+      if (change.succeeded < began && site_.timeline.LossOf(change.began, KeptBy::kMaster) == Excuse::kNone)
         change.synced = std::min(change.synced, site_.timeline.Now());
     }
   }
@@ -45,7 +45,9 @@ Status NameUser::Verify(const App& app) {
 }
 
 void NameUser::Observe(const std::string& name, InodeId inode, const Observation& read) {
-  const std::string wrong = names_[name].Observe(FileNumber(inode), read, site_.timeline);
+  site_.Judge(Checked::kNames, RegisterOf(name).ExcuseOf(read, site_.timeline));
+  site_.Judge(Checked::kReadOrder, site_.timeline.AnyLoss(KeptBy::kMaster));
+  const std::string wrong = RegisterOf(name).Observe(FileNumber(inode), read, site_.timeline);
   if (!wrong.empty())
     site_.Require("name " + name, fmt::format("{} finds inode {}: {}", read.reader, inode.value(), wrong));
 }
@@ -69,7 +71,7 @@ Change& NameUser::Begin(const App& app, const std::string& call, const std::stri
                                    .logged = true,
                                    .began = now});
   site_.world.Trace(change.name + " begins");
-  names_[name].Add(&change);
+  RegisterOf(name).Add(&change);
   return change;
 }
 
@@ -77,7 +79,9 @@ void NameUser::End(Change& change, const std::string& name, const Status& status
   using enum StatusCode;
   constexpr StatusCode kRefusals[] = {kNotFound, kAlreadyExists, kNoQuorum, kQuotaExceeded, kNoSpace};
   // The forgotten first execution may have had another outcome, which caches can still show.
-  if (site_.timeline.MasterForgotSince(change.began)) names_[name].Add(&changes_.emplace_back(change));
+  const bool repeated = site_.timeline.MasterForgotSince(change.began);
+  site_.Judge(Checked::kNameOutcomes, ExcuseIf(repeated, Excuse::kMasterForgot));
+  if (repeated) RegisterOf(name).Add(&changes_.emplace_back(change));
   change.refused = std::ranges::count(kRefusals, status.code()) != 0;
   const bool differs = status.ok() && value != Register::kSomething && value != change.value;
   if (!change.shown_to.empty() && (change.refused || differs))

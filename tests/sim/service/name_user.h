@@ -28,6 +28,9 @@ class NameUser final : public Workload {
   void Observe(const std::string& name, InodeId inode, const Observation& read);
 
  private:
+  Register& RegisterOf(const std::string& name) {
+    return names_.try_emplace(name, KeptBy::kMaster).first->second;
+  }
   void SearchInVain(const App& app);
   void Unlink(const App& app, const std::string& name);
   void Rename(const App& app, const std::string& from, const std::string& to);

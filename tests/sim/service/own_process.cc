@@ -29,6 +29,7 @@ int report_fd = -1;
   out << world.events() << ' ' << operations << ' ' << world.now() << std::quoted(world.failure());
   for (const auto& [mark, times] : world.marks()) out << 'm' << times << std::quoted(mark);
   for (const auto& [fault, times] : world.fault_counts()) out << 'f' << times << std::quoted(fault);
+  out << "c0" << std::quoted(world.cases.Encode());
   for (const std::string& line : world.trace()) out << "t0" << std::quoted(line);
   _exit(write(report_fd, out.view().data(), out.view().size()) == std::ssize(out.view()) ? 0 : 1);
 }
@@ -41,6 +42,7 @@ SimulationResult ParseReport(std::istream& in) {
   for (std::string text; in >> kind >> times >> std::quoted(text);) {
     if (kind == 'm') result.marks[text] = times;
     if (kind == 'f') result.faults[text] = times;
+    if (kind == 'c') result.cases = CaseCounts::Decode(text);
     if (kind == 't') result.trace.push_back(text);
   }
   return result;

@@ -224,7 +224,9 @@ class PowerCutDrill {
       if (!Allowed(file, found)) return world_.Fail("power cut: " + facts);
       if (file.kind == Kind::kAppended && shown && *shown != found.size())
         return world_.Fail(fmt::format("power cut: a stat gave {} bytes, but {}", *shown, facts));
-      if (found == file.after || !master_knows_) continue;
+      if (!world_.cases.Judge(Checked::kPowerCuts, ExcuseIf(!master_knows_, Excuse::kMasterForgot)) ||
+          found == file.after)
+        continue;
       world_.Mark("a power cut rolled a file back");
       if (!listed.contains(file.inode)) return world_.Fail("power cut: it is not listed that " + facts);
     }

@@ -41,7 +41,8 @@ class ReadOnlyDrill {
         members_.push_back(server.get());
     }
     if (members_.size() != 3) (void)Close();
-    return members_.size() == 3;
+    return world_.cases.Judge(Checked::kReadOnlyDisks,
+                              ExcuseIf(members_.size() != 3, Excuse::kNoSuitableChunk));
   }
 
   // Only the second member keeps the write, and recovery has to wait for it.

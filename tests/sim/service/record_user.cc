@@ -32,7 +32,7 @@ void RecordUser::Produce(const App& app, client::RecordWriter& writer, bool sync
   std::vector<std::string_view> batch(world.Between(1, 3));
   for (std::string_view& record : batch) {
     const std::string filler(world.Random(world.Chance(20) ? 40'000 : 300), 'r');
-    record = sent_.emplace_back(Sent{std::to_string(sent_.size()) + filler}).bytes;
+    record = sent_.emplace_back(Sent{std::to_string(sent_.size()) + filler, site_.timeline.Now()}).bytes;
   }
   const client::Appended appended = writer.Append(batch);
   site_.Note(app, fmt::format("append of {} records from {}", batch.size(), first), appended.status);
@@ -44,7 +44,8 @@ void RecordUser::Produce(const App& app, client::RecordWriter& writer, bool sync
       if (sync) sent.synced = site_.timeline.Now();
     } else if (appended.status.code() != StatusCode::kMayHaveCommitted) {
       sent.refused = true;
-      if (sent.offset && !site_.timeline.MayLose()) Fail(first + i, "was read, and then refused");
+      if (site_.Judge(Checked::kRecordOffsets, site_.timeline.AnyLoss()) && sent.offset)
+        Fail(first + i, "was read, and then refused");
     }
   }
 }
@@ -67,7 +68,8 @@ Status RecordUser::Consume(const App& app) {
   step.offset = consumer.reader->offset();
   CAIRN_RETURN_IF_ERROR(app.client.transactions()->Commit(app.caller, {&step, 1}, nullptr).status());
   for (const size_t index : taken) {
-    if (std::exchange(sent_[index].committed, true) && !site_.timeline.MayLose())
+    const bool again = std::exchange(sent_[index].committed, true);
+    if (site_.Judge(Checked::kRecordCommits, site_.timeline.AnyLoss()) && again)
       Fail(index, "is committed twice");
   }
   CAIRN_ASSIGN_OR_RETURN(const auto trimmed, records.Trim(app.caller, path_, {.keep_bytes = 0}));
@@ -81,7 +83,8 @@ void RecordUser::Fail(size_t index, const std::string& how) const {
 
 void RecordUser::NoteStored(size_t index, uint64_t offset) {
   Sent& sent = sent_[index];
-  if (sent.offset.value_or(offset) != offset && !site_.timeline.MayLose())
+  if (sent.offset && site_.Judge(Checked::kRecordOffsets, site_.timeline.LossOf(sent.began)) &&
+      *sent.offset != offset)
     Fail(index, fmt::format("is at the offsets {} and {}", *sent.offset, offset));
   sent.offset = offset;
   sent.stored = std::min(sent.stored, site_.timeline.Now());
@@ -96,7 +99,7 @@ Status RecordUser::Verify(const App& app) {
     const auto next = reader.ok() ? (*reader)->Next(/*timeout_ms=*/0) : reader.status();
     // A power failure damages the file where it takes unsynced records. Synced ones may follow.
     if ((next.code() == StatusCode::kCorrupt || next.code() == StatusCode::kInvalidArgument) &&
-        site_.timeline.MayLose()) {
+        site_.timeline.AnyLoss() != Excuse::kNone) {
       constexpr std::string_view kAdvice = "read from offset ";
       const std::string message = next.status().message();
       const size_t at = message.find(kAdvice);
@@ -119,8 +122,10 @@ Status RecordUser::Verify(const App& app) {
     NoteStored(index, record->offset);
   }
   for (size_t index = 0; index < sent_.size(); ++index) {
-    const Tick promised = site_.timeline.MayLose() ? sent_[index].synced : sent_[index].stored;
-    if (promised < began && !seen.contains(index) && !sent_[index].consumed)
+    const Sent& sent = sent_[index];
+    if (sent.stored > began || sent.consumed) continue;
+    const Excuse loss = ExcuseIf(sent.synced > began, site_.timeline.LossOf(sent.began));
+    if (site_.Judge(Checked::kRecords, loss) && !seen.contains(index))
       Fail(index, "is missing for " + app.name());
   }
   return Status::Ok();

@@ -26,6 +26,7 @@ class RecordUser final : public Workload {
  private:
   struct Sent {
     std::string bytes;  // begin with its index in sent_
+    Tick began = 0;
     std::optional<uint64_t> offset;
     Tick stored = kNever;  // when it was acknowledged or first read
     Tick synced = kNever;

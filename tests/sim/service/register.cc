@@ -10,24 +10,35 @@ Change* Register::Initial() {
   return &initial;
 }
 
-Tick Register::LatestEffect(const Entry& entry, const Timeline& timeline) {
+Tick Register::LatestEffect(const Entry& entry, const Timeline& timeline) const {
   const Change& change = *entry.change;
   return std::min({change.ended, change.logged ? kNever : change.process->died,
-                   timeline.MayLose() ? kNever : entry.shown});
+                   timeline.AnyLoss(kept_) != Excuse::kNone ? kNever : entry.shown});
 }
 
-std::string Register::Observe(uint64_t value, const Observation& read, const Timeline& timeline) {
-  const bool may_lose = timeline.MayLose();
-  const auto matches = [value](const Change& change) {
-    return change.value == value || (change.value == kSomething && value != 0);
-  };
+Excuse Register::ExcuseOf(const Observation& read, const Timeline& timeline) const {
+  const Change* newest = Initial();
+  for (const Entry& entry : entries_) {
+    if (entry.change->succeeded < read.began && entry.change->began > newest->began) newest = entry.change;
+  }
+  return ExcuseIf(newest != Initial() && newest->synced > read.began, timeline.LossOf(newest->began, kept_));
+}
+
+std::string Register::Observe(uint64_t value, const Observation& read, const Timeline& timeline,
+                              Matcher matches) {
+  const bool may_lose = timeline.AnyLoss(kept_) != Excuse::kNone;
+  if (!matches) {
+    matches = [value](const Change& change) {
+      return change.value == value || (change.value == kSomething && value != 0);
+    };
+  }
   Entry* source = nullptr;
   const Change* stale = nullptr;
   int sources = 0;
   bool binds = read.binds && !may_lose;
   for (Entry& entry : entries_) {
     const Change& change = *entry.change;
-    if (!matches(change) || change.refused || change.began > read.ended) continue;
+    if (change.refused || change.began > read.ended || !matches(change)) continue;
     if (entry.replaced < read.began && !may_lose) {
       stale = &change;
       continue;
@@ -43,20 +54,20 @@ std::string Register::Observe(uint64_t value, const Observation& read, const Tim
 
   for (Entry& entry : entries_) {
     Change& change = *entry.change;
-    if (matches(change)) continue;
+    if (change.began > read.ended || matches(change)) continue;
     if (change.began > LatestEffect(*source, timeline) && change.succeeded < read.began) {
       if (change.synced < read.began) return source->change->name + " instead of the synced " + change.name;
-      if (may_lose) continue;
+      if (timeline.LossOf(change.began, kept_) != Excuse::kNone) continue;
       if (change.acknowledged != kNever)
         return source->change->name + " instead of the acknowledged " + change.name;
-      change.missed_by = read.reader;
+      if (read.real) change.missed_by = read.reader;
     }
     if (binds && LatestEffect(entry, timeline) < read.began)
       entry.replaced = std::min(entry.replaced, read.ended);
   }
   if (binds && sources == 1 && source->shown == kNever) {
     source->shown = read.ended;
-    source->change->value = value;
+    if (source->change->value == kSomething) source->change->value = value;
     source->change->shown_to = read.reader;
   }
   return {};

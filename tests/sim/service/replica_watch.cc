@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "tests/sim/service/cells.h"
 #include "tests/sim/service/model_store.h"
 
@@ -30,6 +32,7 @@ void ReplicaWatch::OnChanged(ServerId server, ChunkId chunk, const StoredReplica
       appliers_[write].insert(server);
     }
   }
+  world_.cases.Judge(Checked::kReplicas);
   if (fingerprints_.try_emplace({chunk, state.accepted}, fingerprint).first->second != fingerprint)
     world_.Fail(name() + " has other bytes at " + ToString(state.accepted) + " than were there before");
   if (before != nullptr && state.accepted < before->state.accepted)
@@ -38,8 +41,14 @@ void ReplicaWatch::OnChanged(ServerId server, ChunkId chunk, const StoredReplica
 
 void ReplicaWatch::OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data) {
   const std::vector<Cell> cells = CellsOf(data).value_or(std::vector<Cell>());
-  if (cells.empty() || cells.front().write == 0) return;
-  if (cells.front().writer >= ' ' << 8) return;  // text, not cells
+  if (data.empty()) return;
+  const bool unnamed = cells.empty() || cells.front().write == 0 || cells.front().writer >= ' ' << 8;  // text
+  const auto may_carry = [&](const Change* copy) {
+    return cells.front().write < std::min(copy->ended, copy->process->died);
+  };
+  const Excuse excuse =
+      unnamed ? Excuse::kNoCells : ExcuseIf(std::ranges::any_of(copies_, may_carry), Excuse::kCopiedCells);
+  if (!world_.cases.Judge(Checked::kWriters, excuse)) return;
   if (mutation.offset != 0 && cells.front().index * kCellBytes >= 64 << 10)
     world_.Mark("a write was split inside a chunk");
   const NodeId writer = cells.front().writer;

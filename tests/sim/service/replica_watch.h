@@ -8,8 +8,10 @@
 #include <set>
 #include <span>
 #include <utility>
+#include <vector>
 
 #include "common/replication/types.h"
+#include "tests/sim/service/register.h"
 #include "tests/sim/world.h"
 
 namespace cairn::sim::service {
@@ -23,6 +25,8 @@ class ReplicaWatch {
   // Null stands for no replica.
   void OnChanged(ServerId server, ChunkId chunk, const StoredReplica* before, const StoredReplica* after);
   void OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data);
+  // Cells that were written before it ended may now come from another client than the one they name.
+  void OnCopy(const Change* copy) { copies_.push_back(copy); }
   // Whether enough servers have ever stored some of this write.
   bool HasQuorum(uint64_t write) { return appliers_[write].size() >= least_write_quorum; }
   // How many servers have ever had it.
@@ -36,6 +40,7 @@ class ReplicaWatch {
   std::map<std::pair<ChunkId, Epoch>, NodeId> writers_;
   std::map<std::pair<ChunkId, Stamp>, std::set<ServerId>> holders_;
   std::map<uint32_t, std::set<ServerId>> appliers_;
+  std::vector<const Change*> copies_;
 };
 
 }  // namespace cairn::sim::service

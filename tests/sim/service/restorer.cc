@@ -17,6 +17,7 @@ void Restorer::Restore() {
   World& world = cluster_.world;
   world.CountFault("the metadata restored from a backup");
   world.Trace("the metadata is restored");
+  cluster_.timeline.restored = true;
   for (const auto& server : cluster_.servers) {
     if (!world.IsUp(server->node())) continue;
     server->Crash();

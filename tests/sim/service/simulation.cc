@@ -150,7 +150,8 @@ class Simulation {
       return why.empty() && administrator != nullptr ? wholeness_.WhyNotAsPolicySays() : why;
     };
     cluster_.Await("promise 4: the cluster heals", options_.peace_ms, why_not_whole);
-    if (administrator == nullptr) return;
+    cluster_.timeline.OnHealed();
+    if (!world_.cases.Judge(Checked::kPolicies, ExcuseIf(administrator == nullptr, Excuse::kNoAdministrator))) return;
     cluster_.Await("surplus copies go", kPatrolMs, [&] { return why_not_whole() + wholeness_.WhatIsLeftOver(); });
   }
 

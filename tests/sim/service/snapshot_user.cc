@@ -88,8 +88,9 @@ Status SnapshotUser::Check(const App& app, Taken& snapshot, const std::string& f
   Result<FileView> view = FileView();
   if (entry.code() != StatusCode::kNotFound)
     view = entry.ok() ? files_.ReadWhole(app, entry->attr) : entry.status();
-  if (snapshot.removed) return Status::Ok();
-  CAIRN_RETURN_IF_ERROR(view.status());
+  if (!snapshot.removed) CAIRN_RETURN_IF_ERROR(view.status());
+  if (!site_.Judge(Checked::kSnapshots, ExcuseIf(snapshot.removed, Excuse::kSnapshotRemoved)))
+    return Status::Ok();
   if (snapshot.files.try_emplace(file, *view).first->second != *view)
     site_.Require(name, "file " + file + " changed");
   const InodeId inode = entry.ok() ? entry->attr.inode : InodeId();

@@ -71,7 +71,8 @@ class TimesDrill {
     CAIRN_ASSIGN_OR_RETURN(const client::Entry entry, app.client.GetAttr(app.caller, inode_));
     const bool same = found == copied_;
     world_.Mark(same ? "a closed file outlived its writer" : "a closed file changed after its times");
-    if (same && overwritten) return Status::Ok();  // a lost write may have left its time
+    if (!world_.cases.Judge(Checked::kTimes, ExcuseIf(same && overwritten, Excuse::kLostWriteLeftTime)))
+      return Status::Ok();
     if (same != (entry.attr.mtime == kCopiedTime))
       world_.Fail(fmt::format("times: a closed file's content is {}, and its mtime is {}",
                               same ? "unchanged" : "another", entry.attr.mtime.seconds));

@@ -68,7 +68,12 @@ uint64_t TransactionUser::Observe(const App& app, const std::string& content, ui
   if (attempts_[attempt].depth < least_depth)
     site_.Require("transactions", fmt::format("{} reads what {} stored, although {} had replaced it",
                                               app.name(), attempt, chain_[least_depth]));
-  if (!site_.timeline.master_may_forget) NoteCommitted(attempt);
+  // What the master has shown but not answered, a power cut may undo.
+  const auto known = chain_.find(attempts_[attempt].depth);
+  const bool tentative =
+      site_.timeline.master_may_forget && (known == chain_.end() || known->second != attempt);
+  if (site_.Judge(Checked::kTransactions, ExcuseIf(tentative, Excuse::kMasterMayForget)))
+    NoteCommitted(attempt);
   return attempts_[attempt].depth;
 }
 

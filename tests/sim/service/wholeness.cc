@@ -156,12 +156,16 @@ static bool CountersAgreeWithChunks(const master::MetaReader& meta) {
     ++chunks;
     bytes += master::StoredBytesPerMember(*record);
   }
-  return !master::AllChunksCounted(meta) || counted == found;
+  return counted == found;
 }
 
 // Names, sizes, chunks and lists of the master agree with one another (what `cairn fsck` looks at).
 void Wholeness::CheckMetadata() const {
-  if (!CountersAgreeWithChunks(master_.core()->txn())) return world_.Fail("promise 7: the counters per replica set contradict the chunks");
+  ForEachChunk([&](ChunkId, const proto::ChunkRecord& record) {
+    world_.cases.Judge(Checked::kHealing, ExcuseIf(AwaitsDestroyedServer(record, servers_), Excuse::kServerDestroyed));
+  });
+  const bool counted = world_.cases.Judge(Checked::kCounters, ExcuseIf(!master::AllChunksCounted(master_.core()->txn()), Excuse::kNotCounted));
+  if (counted && !CountersAgreeWithChunks(master_.core()->txn())) return world_.Fail("promise 7: the counters per replica set contradict the chunks");
   std::string cursor;
   do {
     const auto page = master::CheckPage(master_.core()->txn(), kRootInode, cursor, 10'000);

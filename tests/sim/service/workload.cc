@@ -14,7 +14,8 @@ bool Site::Note(const App& app, const std::string& call, const Status& status) c
                                       kConflict, kTrimmed};
   if (world.tracing()) world.Trace(app.name() + ": " + call + ": " + status.ToString());
   if (status.code() == kQuotaExceeded) world.Mark("a quota refused a change");
-  if (!errors_allowed && std::ranges::count(kOrdinary, status.code()) == 0)
+  if (world.cases.Judge(Checked::kErrors, ExcuseIf(errors_allowed, Excuse::kFaults)) &&
+      std::ranges::count(kOrdinary, status.code()) == 0)
     world.Fail("liveness: " + call + " fails for " + app.name() + ": " + status.ToString());
   return status.ok();
 }

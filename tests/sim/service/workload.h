@@ -26,7 +26,11 @@ inline uint64_t FileNumber(InodeId inode) { return inode.value() & UINT32_MAX; }
 
 // A directory with a set of workloads.
 struct Site {
-  // Fails the run unless `broken` is empty.
+  // Counts a case, and returns whether it has no excuse.
+  bool Judge(Checked checked, Excuse excuse = Excuse::kNone) const {
+    return world.cases.Judge(checked, rolled_back ? Excuse::kRolledBack : excuse);
+  }
+  // Fails the run unless `broken` is empty, or the site is rolled back.
   void Require(const std::string& subject, const std::string& broken) const;
   // Traces the outcome of a call, and returns whether it succeeded.
   bool Note(const App& app, const std::string& call, const Status& status) const;
