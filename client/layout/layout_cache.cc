@@ -71,7 +71,11 @@ Result<uint64_t> LayoutCache::LoadPage(uint64_t first, uint64_t last) {
     if (shrinks != shape_.shrinks()) continue;  // the answer may be of chunks that went: ask again
     for (const ChunkPlace& place : *places) {
       if (place.index > last) return last + 1;
-      if (Find(place.index) == nullptr) InstallLookedUp(place);
+      // Chunks move without a recall of read leases.
+      const ChunkPlace* known = Find(place.index);
+      if (known == nullptr ||
+          (lease_.reading() && (known->sealed != place.sealed || known->carriers != place.carriers)))
+        InstallLookedUp(place);
     }
     return places->size() < kPage ? last + 1 : places->back().index + 1;
   }

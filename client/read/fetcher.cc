@@ -22,16 +22,12 @@ constexpr uint32_t kMaxHedges = 2;  // two silent replicas of three must not kee
 constexpr uint32_t kLocalBytes = 128u << 10;
 constexpr int64_t kLocalTimeoutMs = 1000;  // others are asked before that
 
-// Its servers say that they do not have this version, and only those that are down have yet to answer.
-bool SeemsMoved(const Fetch& fetch, const ServerDirectory& servers) {
-  const std::vector<MemberProblem> refusals = fetch.reader->Reportable();
-  const auto no_hope = [&](ServerId server) {
-    const auto refusal = std::ranges::find(refusals, server, &MemberProblem::server);
-    if (refusal != refusals.end()) return refusal->status.code() != StatusCode::kCorrupt;
-    const auto entry = servers.Find(server);
-    return entry && !entry->alive;
-  };
-  return !refusals.empty() && std::ranges::all_of(fetch.servers, no_hope);
+// Whether the master names a version or a replica that the fetch does not know.
+bool HasMoved(const Fetch& fetch, const ChunkPlace& place) {
+  if (place.chunk != fetch.chunk) return place.chunk > fetch.chunk;
+  const auto is_new = [&](ServerId server) { return std::ranges::count(fetch.servers, server) == 0; };
+  return place.sealed > fetch.want ||
+         (place.sealed == fetch.want && std::ranges::any_of(place.carriers, is_new));
 }
 
 }  // namespace
@@ -85,7 +81,37 @@ FetchRef Fetcher::Start(const ReadSource& source, uint64_t offset, uint32_t leng
   return fetch;
 }
 
-Status Fetcher::Wait(const FetchRef& fetch, ReadDeadline& deadline) {
+// The master does not tell clients that it has removed a server, so silence counts too.
+bool Fetcher::SeemsMoved(const Fetch& fetch, int64_t now_ns) const {
+  const std::vector<MemberProblem> refusals = fetch.reader->Reportable();
+  return std::ranges::all_of(fetch.servers, [&](ServerId server) {
+    const auto refusal = std::ranges::find(refusals, server, &MemberProblem::server);
+    if (refusal != refusals.end()) return refusal->status.code() != StatusCode::kCorrupt;
+    const std::optional<ServerEntry> entry = servers_.Find(server);
+    if ((entry && !entry->alive) || servers_.trust().Distrusted(server, now_ns)) return true;
+    const auto asked = std::ranges::find(fetch.unanswered, server, &Fetch::Asked::server);
+    return asked != fetch.unanswered.end() && SilentNanos(*asked, now_ns) >= 2 * fetch.hedge_after_ns;
+  });
+}
+
+// The fetch goes on meanwhile: its servers may only be slow, and the master may be away.
+void Fetcher::LookUp(const FetchRef& fetch, uint64_t index) {
+  if (!fetch->exact || fetch->looked_up || std::exchange(looking_up_, true)) return;
+  fetch->looked_up = true;
+  read_monitor_.Run([this, fetch, index] {
+    const Result<std::vector<ChunkPlace>> places = master_.Layout(inode_, index, 1);
+    const ReadLock lock(read_monitor_);
+    looking_up_ = false;
+    fetch->moved = places.ok() && !places->empty() && HasMoved(*fetch, places->front());
+    read_monitor_.NotifyAll();
+  });
+}
+
+int64_t Fetcher::SilentNanos(const Fetch::Asked& asked, int64_t now_ns) const {
+  return now_ns - std::max(asked.at_ns, caller_.ProgressNanos(asked.server, asked.at_ns));
+}
+
+Status Fetcher::Wait(const FetchRef& fetch, uint64_t index, ReadDeadline& deadline) {
   for (;;) {
     const int64_t now = read_monitor_.Now();
     for (const auto& [server, at_ns] : fetch->unanswered)
@@ -93,9 +119,14 @@ Status Fetcher::Wait(const FetchRef& fetch, ReadDeadline& deadline) {
     const bool expired = deadline.Expired(now);
     if (fetch->finished) break;
     if (read_monitor_.shut_down()) return ShuttingDown();
-    if (!deadline.retried() && SeemsMoved(*fetch, servers_))
-      return {StatusCode::kUnavailable,
-              "chunk " + ToString(fetch->chunk) + " is on none of its servers that are up"};
+    if (!deadline.retried() && SeemsMoved(*fetch, now)) {
+      if (fetch->moved || !fetch->reader->Reportable().empty()) {
+        for (const Fetch::Asked& asked : fetch->unanswered) servers_.trust().Disappointed(asked.server, now);
+        return {StatusCode::kUnavailable,
+                "chunk " + ToString(fetch->chunk) + " is on none of its servers that answer"};
+      }
+      LookUp(fetch, index);
+    }
     if (expired) {
       std::vector<MemberProblem> problems = fetch->reader->problems();
       for (const Fetch::Asked& asked : fetch->unanswered)
@@ -105,7 +136,8 @@ Status Fetcher::Wait(const FetchRef& fetch, ReadDeadline& deadline) {
                                               " ms (" + replication::DescribeProblems(problems) + ")");
     }
     Poll(fetch);  // hedges, when it takes unusually long
-    const int64_t poll = fetch->reader->NextPollNanos().value_or(now + kNanosPerSecond);
+    const int64_t poll =
+        fetch->reader->NextPollNanos().value_or(now + std::min(fetch->hedge_after_ns, kNanosPerSecond));
     if (read_monitor_.Wait(poll > now ? poll : now + kHedgePollNanos)) {
       return Status(StatusCode::kInterrupted, "interrupted while reading");
     }
@@ -139,8 +171,7 @@ bool Fetcher::MayHedge(const Fetch& fetch, int64_t now_ns) const {
   if (!due_ns || now_ns < *due_ns) return false;
   if (servers_.hedges().TrySpend(fetch.length)) return true;
   return std::ranges::all_of(fetch.unanswered, [&](const Fetch::Asked& asked) {
-    const int64_t silent_ns =
-        now_ns - std::max(asked.at_ns, caller_.ProgressNanos(asked.server, asked.at_ns));
+    const int64_t silent_ns = SilentNanos(asked, now_ns);
     if (silent_ns >= kSurelyStalledNanos) return true;
     return silent_ns >= fetch.hedge_after_ns && (servers_.trust().Distrusted(asked.server, now_ns) ||
                                                  servers_.read_window().Idle(now_ns, Progress()));
@@ -255,7 +286,7 @@ void Fetcher::Settle(const FetchRef& fetch) {
         fetch->reader->Failure("chunk " + ToString(fetch->chunk) + " at version " + ToString(fetch->want));
   } else {
     Poll(fetch);
-    if (SeemsMoved(*fetch, servers_)) read_monitor_.NotifyAll();
+    if (SeemsMoved(*fetch, read_monitor_.Now())) read_monitor_.NotifyAll();
     return;
   }
   const std::vector<MemberProblem> problems = fetch->reader->Reportable();

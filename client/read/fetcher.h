@@ -51,6 +51,8 @@ struct Fetch {
     int64_t at_ns = 0;
   };
   std::vector<Asked> unanswered;
+  bool looked_up = false;
+  bool moved = false;  // the master said so then
   bool finished = false;
   Status status;          // of the finished fetch
   net::SharedBytes data;  // starts at data_offset; what is beyond it is zeros
@@ -82,8 +84,9 @@ class Fetcher {
 
   // `offset` is within the chunk. Does not wait.
   FetchRef Start(const ReadSource& source, uint64_t offset, uint32_t length) CAIRN_REQUIRES(ReadRole::kLock);
-  // Returns the status of the fetch, or kTimeout, kInterrupted or kCancelled.
-  Status Wait(const FetchRef& fetch, ReadDeadline& deadline) CAIRN_REQUIRES(ReadRole::kLock)
+  // Returns the status of the fetch, or kTimeout, kInterrupted or kCancelled. A read's first attempt ends
+  // with kUnavailable as soon as the chunk at `index` of the file is known to have moved.
+  Status Wait(const FetchRef& fetch, uint64_t index, ReadDeadline& deadline) CAIRN_REQUIRES(ReadRole::kLock)
       CAIRN_EXCLUDES(FileRole::kLock);
   // Reads from the files of a chunkserver on this machine, if `local` is set. May wait for the disk.
   LocalReader::Outcome ReadLocally(const ServerEntry& server, const wire::ReadRequest& request,
@@ -92,6 +95,10 @@ class Fetcher {
 
  private:
   net::TransferWindow::Progress Progress() const;
+  int64_t SilentNanos(const Fetch::Asked& asked, int64_t now_ns) const;
+  // Each of its servers has refused, or is down, distrusted or silent.
+  bool SeemsMoved(const Fetch& fetch, int64_t now_ns) const CAIRN_REQUIRES(ReadRole::kLock);
+  void LookUp(const FetchRef& fetch, uint64_t index) CAIRN_REQUIRES(ReadRole::kLock);
   bool MayHedge(const Fetch& fetch, int64_t now_ns) const CAIRN_REQUIRES(ReadRole::kLock);
   void Poll(const FetchRef& fetch) CAIRN_REQUIRES(ReadRole::kLock);
   void Ask(const FetchRef& fetch, ServerId server) CAIRN_REQUIRES(ReadRole::kLock);
@@ -115,6 +122,7 @@ class Fetcher {
 
   // A read that is retried meets the same bad replicas again.
   std::string last_warning_ CAIRN_GUARDED_BY(ReadRole::kLock);
+  bool looking_up_ CAIRN_GUARDED_BY(ReadRole::kLock) = false;
 };
 
 }  // namespace cairn::client

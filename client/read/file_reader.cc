@@ -97,6 +97,7 @@ Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
     const std::optional<int64_t> retry_ns = deadline.NextAttempt(status.code(), monitor_.Now());
     if (!retry_ns) return FinalError(status);
     layout_.Forget(offset / shape_.chunk_bytes(), (offset + n - 1) / shape_.chunk_bytes());
+    prefetcher_.OnChanged(offset, shape_.size());  // it was asked of the old servers
     if (lease_.PauseUntil(*retry_ns)) {
       return Status(StatusCode::kInterrupted, "interrupted while reading");
     }
@@ -197,7 +198,7 @@ Status FileReader::PlanChunk(uint64_t offset, std::span<std::byte> out, std::vec
 Status FileReader::Collect(const ReadPart& part, ReadDeadline& deadline) {
   {
     const ReadLock lock(read_monitor_);
-    CAIRN_RETURN_IF_ERROR(fetcher_.Wait(part.fetch, deadline));
+    CAIRN_RETURN_IF_ERROR(fetcher_.Wait(part.fetch, part.offset / shape_.chunk_bytes(), deadline));
   }
   // The data of the fetch does not change any more.
   const Fetch& fetch = *part.fetch;

@@ -178,8 +178,10 @@ Result<ReplicaTally> QuorumReader::Collect(const RoundRef& round, std::span<std:
       }
     }
     for (; expected < goal && round->asked < round->order.size(); ++expected) AskNext(round);
-    const bool in_the_way = expected == round->contents.size() && deps_.reader.recall_waits();
-    if (deadline.Expired(now) || in_the_way || round->asked_ns.empty()) return count();
+    // Only silent servers are left. The next attempt has a new layout.
+    const bool stuck =
+        expected == round->contents.size() && (!deadline.retried() || deps_.reader.recall_waits());
+    if (deadline.Expired(now) || stuck || round->asked_ns.empty()) return count();
     if (deps_.monitor.shut_down()) return ShuttingDown();
     if (deps_.monitor.Wait(now + kQuorumPatienceNanos)) return Interruption("replicas");
     if (attachment != deps_.lease.attachment()) return LeaseGivenBack();

@@ -73,7 +73,8 @@ std::optional<int64_t> ReadDeadline::NextAttempt(StatusCode code, int64_t now_ns
   }
   attempt_ns_ = polled_ns_ = std::min(
       end_ns, now_ns + std::clamp(waited_ns / kWaitedPerPause, kFirstReadRetryNanos, kLastReadRetryNanos));
-  if (refused && !retried_) attempt_ns_ = polled_ns_ = now_ns;  // the chunk has probably moved
+  // The chunk has probably moved.
+  if (!retried_ && code != StatusCode::kResourceExhausted) attempt_ns_ = polled_ns_ = now_ns;
   line_moved_ns_ = polled_ns_;
   retried_ = true;
   return polled_ns_;

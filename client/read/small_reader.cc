@@ -67,6 +67,8 @@ std::optional<Status> SmallReader::Read(uint64_t offset, std::span<std::byte> ou
   const ServerId server = ranker_.Rank(servers, source->chunk).front();
   std::optional<ServerEntry> entry = servers_.Find(server);
   if (!entry || !entry->alive || entry->address.empty()) return std::nullopt;
+  // Then so are all the others. A blocking call could not notice that the chunk has moved.
+  if (servers_.trust().Distrusted(server, monitor_.Now())) return std::nullopt;
   // On a full link the usual timeout would fail every call, and each read would cross it twice.
   const Transport::Load load = transport_.Outstanding(server);
   const int64_t timeout_ms = std::max(

@@ -4,11 +4,13 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <future>
 #include <map>
 #include <random>
 #include <thread>
 
+#include "client/io/server_caller.h"
 #include "client/read/read_ahead.h"
 #include "client/read/read_deadline.h"
 #include "client/read/replica_ranker.h"
@@ -210,6 +212,59 @@ TEST(FileDataRead, AnOutdatedLayoutIsReplacedWithoutWaitingForAServerThatIsDown)
   std::vector<std::byte> got(data.size());
   ASSERT_TRUE(file->Read(0, got).ok());
   EXPECT_EQ(got, data);
+}
+
+// A file whose cached layout names only cs4, which is silent. Nobody has said that it is down.
+std::unique_ptr<FileData> FileOfRemovedServer(FakeCluster& cluster, uint64_t size) {
+  auto outdated = cluster.master().Chunks();
+  for (ChunkPlace& place : outdated) place.config.members = place.carriers = {ServerId(4)};
+  auto file = cluster.NewFile();
+  file->AttachRead(size, outdated);
+  return file;
+}
+
+TEST(FileDataRead, OnlyTheFirstFileWaitsForARemovedServer) {
+  FakeCluster cluster({.servers = 4, .data = {.read_timeout_ms = 30'000, .hedge_after_ms = 400}});
+  const auto data = Pattern(300'000, 15);
+  Store(cluster, data);
+  cluster.server(4).Hold();
+  const auto began = std::chrono::steady_clock::now();
+  for (const size_t bytes : {4096, 300'000}) {
+    for (int i = 0; i < 10; ++i) {
+      std::vector<std::byte> got(bytes);
+      ASSERT_TRUE(FileOfRemovedServer(cluster, data.size())->Read(0, got).ok());
+      EXPECT_TRUE(std::ranges::equal(got, std::span(data).first(bytes)));
+    }
+  }
+  EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::milliseconds(kAskTimeoutMs - 1000));
+}
+
+TEST(FileDataRead, SeeksAndQuorumReadsDoNotWaitForARemovedServer) {
+  FakeCluster cluster({.servers = 4});
+  auto data = Pattern(300'000, 15);
+  Store(cluster, data);
+  cluster.server(4).Hold();
+  const auto began = std::chrono::steady_clock::now();
+  EXPECT_EQ(FileOfRemovedServer(cluster, data.size())->Seek(0, /*data=*/false).value(), data.size());
+  QuorumRead read;
+  EXPECT_TRUE(FileOfRemovedServer(cluster, data.size())->ReadByQuorum(0, data, read).ok());
+  EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::milliseconds(kAskTimeoutMs - 1000));
+}
+
+TEST(FileDataRead, ASlowOnlyReplicaIsAskedOnceAndNeedsNoMaster) {
+  FakeCluster cluster({.replicas = 1, .quorum = 1, .data = {.read_timeout_ms = 30'000, .hedge_after_ms = 20}});
+  const auto data = Pattern(100'000, 15);
+  Store(cluster, data);
+  cluster.server(1).Slow(300);
+  for (const Status& master : {Status::Ok(), Status(StatusCode::kTimeout, "the master is away")}) {
+    cluster.master().RefuseLayout(master);
+    auto file = cluster.NewFile();
+    file->AttachRead(data.size(), cluster.master().Chunks());
+    const int before = cluster.requests(MessageType::kRead);
+    std::vector<std::byte> got(data.size());
+    ASSERT_TRUE(file->Read(0, got).ok());
+    EXPECT_EQ(cluster.requests(MessageType::kRead) - before, 1);
+  }
 }
 
 TEST(FileDataRead, ReplicasWithDifferentBadBlocksAreReadTogether) {
@@ -446,6 +501,7 @@ TEST(ReadDeadline, AMovedChunkIsLookedUpWithoutAPause) {
   ReadDeadline deadline(kNoTimeLimitMs, 0);
   EXPECT_EQ(deadline.NextAttempt(StatusCode::kStaleReplica, 1), 1);
   EXPECT_GT(deadline.NextAttempt(StatusCode::kStaleReplica, 2), kNanosPerMilli);
+  EXPECT_EQ(ReadDeadline(kNoTimeLimitMs, 0).NextAttempt(StatusCode::kUnavailable, 1), 1);
 }
 
 TEST(ReadDeadline, TimeInLineCountsFromTheLastDelivery) {
