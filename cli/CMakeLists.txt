@@ -20,7 +20,7 @@ cairn_library(cairn_cli
   SOURCES copy/batch.cc copy/cluster_tree.cc copy/commands.cc copy/content.cc copy/copier.cc copy/destination.cc
           copy/exclude.cc copy/file_copier.cc copy/interruption.cc copy/local_tree.cc copy/metadata.cc copy/move.cc
           copy/move_by_copy.cc copy/operands.cc copy/progress.cc copy/replica_commands.cc copy/reporter.cc
-          copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/tree_walk.cc copy/verify.cc core/find_expression.cc
+          copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/tree_walk.cc copy/unsynced_files.cc copy/verify.cc core/find_expression.cc
           rsync/entry_updater.cc rsync/mode_rules.cc rsync/path_filter.cc rsync/path_list.cc rsync/rsync_command.cc
           rsync/rsync_operands.cc rsync/source_remover.cc rsync/sources.cc rsync/tree_pruner.cc rsync/tree_updater.cc
           files/attributes.cc files/change.cc files/find.cc files/glob.cc files/job_control.cc

@@ -2,12 +2,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <future>
+#include <utility>
 
 #include "cli/copy/deep_paths.h"
 #include "cli/copy/tree.h"
+#include "cli/copy/unsynced_files.h"
 #include "client/transactions/tree_sync.h"
 
 namespace cairn::cli {
@@ -89,8 +92,10 @@ Status Lock(Client& client, Handle handle, const std::string& path) {
 class ClusterWriter final : public Writer {
  public:
   enum class Locked : uint8_t { kNo, kYes };
-  ClusterWriter(Client* client, const client::Created& file, client::Caller caller, std::string path, Locked locked)
+  ClusterWriter(Client* client, UnsyncedFiles* unsynced, const client::Created& file, client::Caller caller, std::string path, Locked locked)
       : client_(client),
+        unsynced_(unsynced),
+        chunk_bytes_(std::max<uint64_t>(file.entry.attr.chunk_bytes, 1)),
         handle_(file.handle),
         caller_(std::move(caller)),
         inode_(file.entry.attr.inode),
@@ -102,6 +107,7 @@ class ClusterWriter final : public Writer {
     (void)client_->Close(handle_);
   }
   Status Write(uint64_t offset, std::span<const std::byte> data) override {
+    end_ = std::max(end_, offset + data.size());
     return client_->Write(handle_, offset, data).status().WithContext("write " + path_);
   }
   std::optional<Result<uint64_t>> CopyFrom(Reader& from, uint64_t offset, uint64_t length) override {
@@ -109,6 +115,7 @@ class ClusterWriter final : public Writer {
     if (source == nullptr || source->client() != client_) return std::nullopt;
     auto copied = client_->CopyRange(source->handle(), offset, handle_, offset, length);
     if (!copied.ok()) return copied.status().WithContext("copy to " + path_);
+    end_ = std::max(end_, offset + *copied);
     return copied;
   }
   Status SetSize(uint64_t size) override {
@@ -133,14 +140,17 @@ class ClusterWriter final : public Writer {
   }
   Status SyncInCluster() override { return client_->Fsync(handle_, /*data_only=*/true).WithContext("sync " + path_); }
   Status Close() override {
-    if (locked_ == Locked::kYes) return client_->Flush(handle_).WithContext("close " + path_);  // the lock goes with the handle
-    const Status status = client_->Close(handle_).WithContext("close " + path_);
-    handle_ = Handle::kNone;
-    return status;
+    // The lock goes with the handle.
+    const Status status = locked_ == Locked::kYes ? client_->Flush(handle_) : client_->Close(std::exchange(handle_, Handle::kNone));
+    if (status.ok()) unsynced_->Add(inode_, end_ / chunk_bytes_ + 1);
+    return status.WithContext("close " + path_);
   }
 
  private:
   Client* const client_;
+  UnsyncedFiles* const unsynced_;
+  const uint64_t chunk_bytes_;
+  uint64_t end_ = 0;  // of what was written
   Handle handle_;
   const client::Caller caller_;
   const InodeId inode_;
@@ -207,14 +217,14 @@ class ClusterTree final : public Tree {
     auto created = client_->Create(caller_, parent.parent, parent.name, {.mode = mode, .exclusive = true}, kWriteOnly);
     if (!created.ok()) return created.status().WithContext("create " + Name(path));
     return std::unique_ptr<Writer>(
-        std::make_unique<ClusterWriter>(client_, *created, caller_, Name(path), ClusterWriter::Locked::kNo));
+        std::make_unique<ClusterWriter>(client_, &unsynced_, *created, caller_, Name(path), ClusterWriter::Locked::kNo));
   }
 
   Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, true));
     const auto handle = client_->Open(caller_, entry.attr.inode, kWriteOnly);
     if (!handle.ok()) return handle.status().WithContext("open " + Name(path));
-    return std::unique_ptr<Writer>(std::make_unique<ClusterWriter>(client_, client::Created{entry, *handle}, caller_,
+    return std::unique_ptr<Writer>(std::make_unique<ClusterWriter>(client_, &unsynced_, client::Created{entry, *handle}, caller_,
                                                                    Name(path), ClusterWriter::Locked::kNo));
   }
 
@@ -257,7 +267,7 @@ class ClusterTree final : public Tree {
         part = client::Created{*found, *handle};
       }
       if (!part.ok()) return part.status().WithContext("create " + name);
-      auto writer = std::make_unique<ClusterWriter>(client_, *part, caller_, name, ClusterWriter::Locked::kYes);
+      auto writer = std::make_unique<ClusterWriter>(client_, &unsynced_, *part, caller_, name, ClusterWriter::Locked::kYes);
       CAIRN_RETURN_IF_ERROR(Lock(*client_, part->handle, name));
       // The copy that had it may just have given it its final name.
       const auto named = client_->Lookup(caller_, where.parent, where.name);
@@ -268,14 +278,15 @@ class ClusterTree final : public Tree {
 
   Status Sync(const std::string& destination) override {
     const client::InterruptScope scope(Interrupted);
-    return client_->SyncEverything().WithContext(Name(destination));
+    return unsynced_.Sync().WithContext(Name(destination));
   }
 
   Status SyncEntry(const std::string& path) override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, false));
     const InodeId inode = entry.attr.inode;
-    return (entry.attr.type == FileType::kRegular ? client::SyncOneFile(*client_, caller_, inode) : client_->FsyncInode(inode))
-        .WithContext("sync " + Name(path));
+    if (entry.attr.type != FileType::kRegular) return client_->FsyncInode(inode).WithContext("sync " + Name(path));
+    const Status synced = client::SyncOneFile(*client_, caller_, inode);
+    return (synced.ok() ? client_->ReportRollbacks(caller_, inode) : synced).WithContext("sync " + Name(path));
   }
 
   Status Rename(const std::string& from, const std::string& to, IfExists if_exists) override {
@@ -375,6 +386,7 @@ class ClusterTree final : public Tree {
   client::Caller caller_;  // constant after construction
   const uint64_t device_;
   DeepPaths deep_{*client_, caller_};
+  UnsyncedFiles unsynced_{client_, caller_};
 };
 
 }  // namespace

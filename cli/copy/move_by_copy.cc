@@ -57,7 +57,10 @@ Status CheckWasCopied(const Visited& original, const ClusterPath& copy) {
       (found->attr.mode & 0777) == (original.attr.mode & 0777) &&
       (original.attr.type != client::FileType::kRegular ||
        (found->attr.size == original.attr.size && found->attr.mtime == original.attr.mtime))) {
-    return Status::Ok();
+    if (original.attr.type != client::FileType::kRegular) return Status::Ok();
+    // The master also knows of losses that this client has no record of.
+    return copy.client->ReportRollbacks(copy.caller, found->attr.inode)
+        .WithContext("the rest of the source stays");
   }
   return {StatusCode::kBusy,
           original.path + " differs from " + copy.path + ", so the rest of the source stays; compare them"};

@@ -111,7 +111,7 @@ class Tree {
   virtual Result<std::unique_ptr<Writer>> OpenPart(const std::string& path, uint32_t mode, const std::set<uint32_t>& owners) = 0;
   // Everything copied so far is on disk. (After Close it may be in memory alone, in a cluster in that of a write quorum.)
   virtual Status Sync(const std::string& destination) = 0;
-  // The same for one name with its content, whoever wrote that. Unlike Sync, it passes over no server or file system.
+  // The same for one name with its content, whoever wrote that. Unlike Sync, it passes over no file system, and fails for a file that a power cut has rolled back.
   virtual Status SyncEntry(const std::string& path) = 0;
   virtual Status Rename(const std::string& from, const std::string& to, IfExists if_exists) = 0;
   virtual Status Remove(const std::string& path) = 0;

@@ -10,6 +10,8 @@
 #include "cli/files/files.h"
 #include "cli/files/location.h"
 #include "cli/files/operands.h"
+#include "client/transactions/tree_sync.h"
+#include "common/terminal.h"
 
 namespace cairn::cli {
 namespace {
@@ -84,6 +86,14 @@ void RunLink(Context& context, const std::vector<std::string>& arguments, bool s
   if (!status.ok()) context.Fail(status.WithContext("ln"));
 }
 
+Status SyncBelow(Context& context, const ClusterPath& where, InodeId directory) {
+  Status all = where.client->SyncEverything();
+  if (!client::IsUnconfirmedSync(all.code())) return all;
+  PrintMessage(*context.err, "cairn", "sync: " + all.message() + "; syncing only the files below " + where.path + ", one by one");
+  CAIRN_RETURN_IF_ERROR(client::SyncTree(*where.client, where.caller, JoinPath(where.path, ".")));
+  return where.client->FsyncInode(directory);
+}
+
 }  // namespace
 
 void RegisterChangeCommands(CLI::App& app, Context& context) {
@@ -116,10 +126,10 @@ void RegisterChangeCommands(CLI::App& app, Context& context) {
   CLI::App* sync = app.add_subcommand("sync", "Wait until files are on disk; for a directory, all that was written in the cluster");
   AddPathsToRead(*sync, *sync_paths);
   sync->callback([&context, sync_paths] {
-    ForEachPath(context, "sync", *sync_paths, [](const ClusterPath& where) -> Status {
+    ForEachPath(context, "sync", *sync_paths, [&context](const ClusterPath& where) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
       if (entry.attr.type == FileType::kDirectory) {
-        CAIRN_RETURN_IF_ERROR(where.client->SyncEverything().WithContext(where.path));
+        CAIRN_RETURN_IF_ERROR(SyncBelow(context, where, entry.attr.inode).WithContext(where.path));
         return where.client->ReportRollbacks(where.caller, entry.attr.inode);
       }
       if (entry.attr.type != FileType::kRegular) return where.client->FsyncInode(entry.attr.inode).WithContext(where.path);

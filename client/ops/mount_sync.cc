@@ -79,14 +79,14 @@ void MountSync::FlushWritten(const std::vector<FilePtr>& files, std::vector<Stat
 Status MountSync::SyncClosedFiles(const SyncFileFn& sync_file) {
   if (!sync_servers_ || (counters_ != nullptr && counters_->mutations == 0)) return Status::Ok();
   SyncedServers servers;
-  Status status = sync_servers_(write_timeout_ms_, &servers);
-  if (status.ok()) {
-    shutdown_->LimitWaits(write_timeout_ms_);
-    const InterruptScope scope([this] { return shutdown_->GaveUp(); });
-    status = SyncFilesInDoubt(servers, sync_file);
-    shutdown_->EndLimit();
-    if (status.code() == StatusCode::kIoError) return status;
-  }
+  if (const Status disks = sync_servers_(write_timeout_ms_, &servers); !disks.ok())
+    CAIRN_LOG(Warning, "{}", disks.ToString());
+  // One server's failure must not hide what the others have forgotten.
+  shutdown_->LimitWaits(write_timeout_ms_);
+  const InterruptScope scope([this] { return shutdown_->GaveUp(); });
+  Status status = SyncFilesInDoubt(servers, sync_file);
+  shutdown_->EndLimit();
+  if (status.code() == StatusCode::kIoError) return status;
   if (!status.ok()) CAIRN_LOG(Warning, "{}", status.ToString());
   return Status::Ok();
 }
@@ -167,7 +167,10 @@ Status MountSync::SyncEverything(const SyncFileFn& sync_file) {
   write_back_->CommitEverything();
   const auto master = master_->BeginSync();  // its disk and those of the chunkservers are busy at the same time
   SyncedServers synced;
-  const Status servers = sync_servers_ ? sync_servers_(kDisksMs, &synced) : Status::Ok();
+  Status servers = sync_servers_ ? sync_servers_(kDisksMs, &synced) : Status::Ok();
+  // Callers must not take the error of one disk for a lost write: they can still sync their files singly.
+  if (!servers.ok() && servers.code() != StatusCode::kInterrupted && servers.code() != StatusCode::kTimeout)
+    servers = Status(StatusCode::kUnavailable, servers.message());
   const Status told = master_->EndSync(master);
   const Status first = servers.ok() ? told : servers;
   Status status = first.ok() ? SyncFilesInDoubt(synced, sync_file) : first;

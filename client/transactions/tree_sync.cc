@@ -1,13 +1,49 @@
 #include "client/transactions/tree_sync.h"
 
+#include <algorithm>
+#include <atomic>
+#include <chrono>
 #include <functional>
+#include <optional>
+#include <thread>
+#include <utility>
 #include <vector>
+
+#include "client/interrupt.h"
 
 namespace cairn::client {
 namespace {
 
 // Beyond so many entries, syncing whole disks is faster than syncing each file.
 constexpr size_t kEntriesSyncedSingly = 256;
+
+constexpr size_t kFileSyncThreads = 16;
+
+// The outcome of syncing all disks, or nothing if that proves nothing about a file's write quorum. It waits
+// about as long as the files would take singly.
+std::optional<Status> TrySyncingDisks(Client& client, size_t files) {
+  using namespace std::chrono_literals;
+  const auto end = std::chrono::steady_clock::now() + 2s + files * 2ms;
+  Status status;
+  {
+    const InterruptScope patience([end] { return std::chrono::steady_clock::now() > end; });
+    status = client.SyncEverything();
+  }
+  if (IsUnconfirmedSync(status.code()) || (status.code() == StatusCode::kInterrupted && !ThreadInterrupted()))
+    return std::nullopt;
+  // It passes over servers that are down.
+  if (status.ok() && !client.Stats().servers_down.empty()) return std::nullopt;
+  return status;
+}
+
+// Needs no right to read it: a copy may have the mode 0200.
+Status SyncWrittenFile(Client& client, const Caller& caller, InodeId inode) {
+  const Result<Handle> handle = client.Open(caller, inode, {.read = false, .no_atime = true});
+  Status synced = handle.ok() ? client.Fsync(*handle, /*data_only=*/false) : handle.status();
+  if (handle.ok()) (void)client.Close(*handle);  // nothing was written through it
+  const bool gone = synced.code() == StatusCode::kNotFound || synced.code() == StatusCode::kStaleHandle;
+  return gone ? Status::Ok() : synced;
+}
 
 struct UnsyncedEntry {
   InodeId inode;
@@ -30,16 +66,14 @@ Status SyncEntries(Client& client, const Caller& caller, const std::string& path
   const Result<Entry> top = ResolvePath(client, caller, path, /*follow_last=*/false);
   if (!top.ok()) return IsPathError(top.code()) ? Status::Ok() : top.status();
   std::vector<UnsyncedEntry> pending{{top->attr.inode, top->attr.type}};
-  bool tried_disks = false;
+  size_t try_disks_at = kEntriesSyncedSingly;
   bool unreadable = false;
   for (size_t done = 0; !pending.empty(); ++done) {
-    if (!tried_disks && done + pending.size() > kEntriesSyncedSingly) {
-      tried_disks = true;
-      // With a server missing, only a file's own sync counts its write quorum.
-      if (!client.Stats().servers_down.empty()) continue;
-      const Status all = client.SyncEverything();
-      if (all.code() != StatusCode::kTimeout && all.code() != StatusCode::kUnavailable)
-        return judge(top->attr.inode, all);
+    if (done + pending.size() > try_disks_at) {
+      const std::optional<Status> all =
+          client.Stats().servers_down.empty() ? TrySyncingDisks(client, try_disks_at) : std::nullopt;
+      if (all) return judge(top->attr.inode, *all);
+      try_disks_at *= 8;  // a disk may only have been slow
     }
     const UnsyncedEntry next = pending.back();
     pending.pop_back();
@@ -59,6 +93,31 @@ Status SyncOneFile(Client& client, const Caller& caller, InodeId inode) {
   Status synced = client.Fsync(handle, /*data_only=*/true);
   (void)client.Close(handle);  // nothing was written through it
   return synced;
+}
+
+Status SyncFiles(Client& client, const Caller& caller, std::span<const InodeId> files) {
+  if (const std::optional<Status> all = TrySyncingDisks(client, files.size())) return *all;
+  std::atomic<size_t> next = 0;
+  std::atomic<bool> failed = false;
+  Status failure;  // written by the thread that sets `failed`
+  const auto work = [&] {
+    const InterruptScope scope([&] { return failed.load(); });
+    for (size_t i = next++; i < files.size() && !failed; i = next++) {
+      Status synced = ThreadInterrupted() ? Status(StatusCode::kInterrupted, "interrupted while syncing")
+                                          : SyncWrittenFile(client, caller, files[i]);
+      if (!synced.ok() && !failed.exchange(true)) failure = std::move(synced);
+    }
+  };
+  {
+    std::vector<std::jthread> threads;
+    for (size_t i = 1; i < std::min(files.size(), kFileSyncThreads); ++i) threads.emplace_back(work);
+    work();
+  }
+  return failure.ok() ? client.FsyncInode(kRootInode) : failure;
+}
+
+bool IsUnconfirmedSync(StatusCode code) {
+  return code == StatusCode::kTimeout || code == StatusCode::kUnavailable;
 }
 
 bool IsPathError(StatusCode code) {

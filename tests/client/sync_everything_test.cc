@@ -1,6 +1,7 @@
 // Syncs that reach the disks of all servers.
 #include <gtest/gtest.h>
 
+#include "client/transactions/tree_sync.h"
 #include "tests/client/client_fixture.h"
 
 namespace cairn::client::testing {
@@ -43,6 +44,12 @@ TEST_F(SyncEverythingTest, TheEndOfAMountSyncsTheServersButDoesNotFailForOneOfTh
   outcome_ = Status(StatusCode::kUnavailable, "cs2 does not answer");
   EXPECT_TRUE(client->SyncAll().ok());
   EXPECT_EQ(syncs_, 1);
+}
+
+TEST_F(SyncEverythingTest, TheErrorOfOneDiskIsNotTakenForALostWrite) {
+  auto client = Connect();
+  outcome_ = Status(StatusCode::kIoError, "a disk of cs2 failed to sync");
+  EXPECT_TRUE(IsUnconfirmedSync(client->SyncEverything().code()));
 }
 
 }  // namespace
