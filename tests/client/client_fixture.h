@@ -70,6 +70,7 @@ class ClientTest : public ::testing::Test {
     parts.burst_gap_us = burst_gap_us;
     parts.servers = &servers;
     parts.sync_servers = sync_servers;
+    parts.unsynced = unsynced;
     parts.make_data_path = [this](const std::string&, MasterPort*, int64_t) {
       return [this](InodeId inode, uint64_t) -> std::unique_ptr<FileData> {
         return std::make_unique<FakeFileData>(&replicas, inode);
@@ -94,6 +95,7 @@ class ClientTest : public ::testing::Test {
   FakeMaster master;
   ServerDirectory servers;
   std::function<Status(int64_t timeout_ms, SyncedServers* synced)> sync_servers;  // before Connect
+  UnsyncedWrites* unsynced = nullptr;  // before Connect
   const Caller root{};
 };
 

@@ -1,6 +1,8 @@
 // Syncs that reach the disks of all servers.
 #include <gtest/gtest.h>
 
+#include <string>
+
 #include "client/transactions/tree_sync.h"
 #include "tests/client/client_fixture.h"
 
@@ -44,6 +46,23 @@ TEST_F(SyncEverythingTest, TheEndOfAMountSyncsTheServersButDoesNotFailForOneOfTh
   outcome_ = Status(StatusCode::kUnavailable, "cs2 does not answer");
   EXPECT_TRUE(client->SyncAll().ok());
   EXPECT_EQ(syncs_, 1);
+}
+
+TEST_F(SyncEverythingTest, OneSilentServerDoesNotHideAtTheEndWhatOthersMayHaveForgotten) {
+  UnsyncedWrites record;
+  unsynced = &record;
+  sync_servers = [](int64_t, SyncedServers* synced) {
+    synced->floors = {Epoch(9), Epoch(9)};
+    return Status(StatusCode::kUnavailable, "cs3 does not answer");
+  };
+  Write(*Connect());
+  auto client = Connect();
+  const InodeId file = client->Lookup(root, kRoot, "a").value().attr.inode;
+  record.Note(file, {.chunk = ChunkId(1), .config = {.write_quorum = 2}}, {Epoch(1), 1});
+  const std::string file_sync = "durable " + std::to_string(file.value());
+  const int before = replicas.CountOf(file_sync);
+  EXPECT_TRUE(client->SyncAll().ok());
+  EXPECT_EQ(replicas.CountOf(file_sync), before + 1);
 }
 
 TEST_F(SyncEverythingTest, TheErrorOfOneDiskIsNotTakenForALostWrite) {
