@@ -150,9 +150,15 @@ TEST_F(CommandsTest, ACopyAndASyncWithoutAFileWaitForAllDisks) {
   EXPECT_EQ(cluster_->Calls("sync_everything"), 2);
   EXPECT_EQ(cluster_->Calls("fsync"), 1);
 
-  cluster_->Fail("sync_everything", {StatusCode::kUnavailable, "cs3 went down"});
-  EXPECT_EQ(Run({"cp", Local("a"), "cairn:/b"}), kExitUnavailable);
+  cluster_->Fail("sync_everything", {StatusCode::kUnavailable, "cs3 went down"}, 3);
+  EXPECT_EQ(Run({"cp", Local("a"), "cairn:/b"}), kExitOk) << Err();
+  EXPECT_EQ(cluster_->Calls("fsync"), 2);
+  EXPECT_EQ(Run({"sync"}), kExitOk) << Err();
   EXPECT_NE(Err().find("cs3 went down"), std::string::npos) << Err();
+  EXPECT_EQ(cluster_->Calls("fsync"), 4);
+  cluster_->Fail("fsync", {StatusCode::kNoQuorum, "cs1 and cs3 did not sync"});
+  EXPECT_EQ(Run({"cp", Local("a"), "cairn:/c"}), kExitUnavailable);
+  EXPECT_NE(Err().find("cs1 and cs3 did not sync"), std::string::npos) << Err();
 }
 
 TEST_F(CommandsTest, AFailedDeleteIsToldWithItsReason) {
