@@ -45,8 +45,9 @@ HandlePtr HandleTable::Remove(Handle handle) {
 }
 
 void HandleTable::Clear() {
+  std::unordered_map<uint64_t, HandlePtr> dropped_unlocked;
   MutexLock lock(mu_);
-  by_number_.clear();
+  dropped_unlocked.swap(by_number_);
 }
 
 bool HandleTable::MayKeepCache(Handle handle) {

@@ -36,11 +36,12 @@ bool Grants(const proto::Reply& reply, InodeId inode, LeaseKind kind) {
 }  // namespace
 
 LeaseGate::LeaseGate(Session* session, LeaseCache* cache, MasterCalls* master, OpenFileTable* files,
-                     const Clock* clock, int64_t request_timeout_ms)
+                     WrittenFileSet* written, const Clock* clock, int64_t request_timeout_ms)
     : session_(session),
       cache_(cache),
       master_(master),
       files_(files),
+      written_(written),
       clock_(clock),
       request_timeout_ms_(request_timeout_ms) {}
 
@@ -57,7 +58,7 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
       CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, DeadlineAfter(request_timeout_ms_)));
       const HeldLease held = cache_->Lease(file->inode);
       if (held.kind >= need.kind && cache_->Peek(file->inode) && session_->LeasesValid()) {
-        if (AttachEntered(*file, held)) return use;
+        if (AttachEntered(file, held)) return use;
         continue;
       }
     }
@@ -89,7 +90,7 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
     FileUse use(file);  // entered by the session's reader
     const HeldLease held = cache_->Lease(file->inode);
     if (held.kind >= need.kind && cache_->Peek(file->inode)) {
-      if (AttachEntered(*file, held)) return use;
+      if (AttachEntered(file, held)) return use;
     }
     if (need.truncated != nullptr && *need.truncated != Truncated::kNotYet) *need.truncated = Truncated::kEarlier;
     use.Leave();
@@ -151,7 +152,8 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
   return Status::Ok();
 }
 
-bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
+bool LeaseGate::AttachEntered(const FilePtr& pin, const HeldLease& held) {
+  OpenFile& file = *pin;
   MutexLock lock(file.attach_mu);
   if (file.taking_lease) {
     const Acquiring waiting(file, 0, 0);
@@ -179,6 +181,7 @@ bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
   std::vector<ChunkPlace> known = cache_->Layout(file.inode, held.number);
   if (held.kind == LeaseKind::kWrite) {
     file.data->AttachWrite(Epoch(held.number), size, std::move(known));
+    written_->Keep(pin);
     MutexLock state(file.mu);
     if (file.uncommitted.returned()) file.uncommitted = {};  // the master had them before it granted this lease
   } else {
@@ -192,11 +195,9 @@ bool LeaseGate::AttachEntered(OpenFile& file, const HeldLease& held) {
 
 Result<FileUse> LeaseGate::EnterIfHolding(const FilePtr& file, Deadline deadline) {
   CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, deadline));
-  // Found by who did not keep it open, it may have been dropped, and opened anew since. Who is inside keeps it.
-  if (files_->Find(file->inode) != file) return FileUse();
   const HeldLease held = cache_->Lease(file->inode);
   if (held.kind != LeaseKind::kWrite || !cache_->Peek(file->inode) || !session_->LeasesValid()) return FileUse();
-  if (!AttachEntered(*file, held)) return FileUse();
+  if (!AttachEntered(file, held)) return FileUse();
   return use;
 }
 

@@ -17,6 +17,7 @@
 #include "client/files/master_calls.h"
 #include "client/files/open_file.h"
 #include "client/files/open_file_table.h"
+#include "client/files/written_file_set.h"
 #include "client/session/session.h"
 #include "common/clock.h"
 
@@ -43,7 +44,7 @@ struct LeaseNeed {
 class LeaseGate {
  public:
   LeaseGate(Session* session, LeaseCache* cache, MasterCalls* master, OpenFileTable* files,
-            const Clock* clock, int64_t request_timeout_ms);
+            WrittenFileSet* written, const Clock* clock, int64_t request_timeout_ms);
 
   // Fails with kTimeout if no lease could be had within the request timeout.
   Result<FileUse> Enter(const FilePtr& file, const LeaseNeed& need, const Caller& caller);
@@ -68,12 +69,13 @@ class LeaseGate {
   // Detects a read lease that is followed by a write lease (OpenFile::reads_before_writes).
   void NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_before);
   // False: there is another lease by now, or the caller was interrupted.
-  bool AttachEntered(OpenFile& file, const HeldLease& held);
+  bool AttachEntered(const FilePtr& pin, const HeldLease& held);
 
   Session* const session_;
   LeaseCache* const cache_;
   MasterCalls* const master_;
   OpenFileTable* const files_;
+  WrittenFileSet* const written_;
   const Clock* const clock_;
   const int64_t request_timeout_ms_;
 };

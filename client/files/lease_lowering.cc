@@ -150,10 +150,7 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
     item->still_open = file->handles > 0;
     appends = file->appends.call_lease != 0;
   }
-  // If the entry was dropped since it was listed, the lease belongs to its successor, which has the data.
-  const bool dropped = files_->Find(file->inode) != file;
-  const bool opened_again = item->still_open && keep != LeaseKind::kNone && (only_if_idle || appends);
-  if (dropped || opened_again) {
+  if (item->still_open && keep != LeaseKind::kNone && (only_if_idle || appends)) {
     EndTransition(*file);
     return false;
   }
@@ -178,9 +175,8 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
   }
   item->lease = held.number;
   if (held.kind == LeaseKind::kWrite) return true;
-  written_->Forget(*file);
+  written_->Forget(file);
   EndTransition(*file);
-  files_->DropIfUnused(file);
   return false;
 }
 
@@ -229,15 +225,12 @@ void LeaseLowering::FinishLowering(CommitItem& item) {
     file->written = true;
     file->idle_since_ns = clock_->NowNanos();
   }
-  const bool done = item.result.ok() || !WorthAnotherTry(item.result);
   // The kernel may cache pages of refused writes. Drop them before the gate opens, and again afterwards in
   // case a reader had one locked.
   if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
   EndTransition(*file);
   if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
-  if (!done) return;
-  written_->ForgetIfCommitted(*file);
-  files_->DropIfUnused(file);
+  written_->Forget(file);
 }
 
 void LeaseLowering::PostRelease(OpenFile& file, uint64_t lease) {

@@ -100,7 +100,6 @@ void LeasePurger::DropLost(std::vector<Exposure> exposures) {
       }
     }
     EndTransition(*file);
-    files_->DropIfUnused(file);
   }
   std::unordered_set<InodeId> open;
   for (const FilePtr& file : files) open.insert(file->inode);

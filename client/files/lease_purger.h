@@ -11,6 +11,7 @@
 #include "client/files/client_rules.h"
 #include "client/files/kernel_invalidator.h"
 #include "client/files/open_file_table.h"
+#include "client/files/written_file_set.h"
 #include "client/io/scheduler.h"
 
 namespace cairn::client {

@@ -12,13 +12,15 @@ using std::chrono::steady_clock;
 
 }  // namespace
 
-OpenFileTable::OpenFileTable(WrittenFileSet* written, const Clock* clock)
-    : written_(written), clock_(clock) {}
-
 FilePtr OpenFileTable::Open(InodeId inode, uint64_t chunk_bytes) {
   MutexLock lock(mu_);
-  FilePtr& file = by_inode_[inode];
-  if (!file) file = std::make_shared<OpenFile>(inode, chunk_bytes, make_file_data_(inode, chunk_bytes));
+  Entry& entry = by_inode_[inode];
+  FilePtr file = entry.pin.lock();
+  if (!file) {
+    file = FilePtr(new OpenFile(inode, chunk_bytes, make_file_data_(inode, chunk_bytes)),
+                   [this](OpenFile* unpinned) { Drop(unpinned); });
+    entry = {file.get(), file};
+  }
   MutexLock file_lock(file->mu);
   ++file->handles;
   return file;
@@ -34,35 +36,25 @@ OpenFileTable::Released OpenFileTable::Release(OpenFile& file) {
           .orphan = std::exchange(file.orphan, false) ? BeginLeaving({file.inode}) : Leaving()};
 }
 
-void OpenFileTable::DropIfUnused(const FilePtr& file) {
-  if (written_->Contains(file->inode)) return;
+void OpenFileTable::Drop(OpenFile* file) {
+  const std::unique_ptr<OpenFile> destroyed_unlocked(file);
   MutexLock lock(mu_);
-  {
-    MutexLock file_lock(file->mu);
-    if (file->handles > 0 || file->users > 0 || file->transition || file->acquiring > 0 || file->written ||
-        file->returning)
-      return;
-  }
-  const auto it = by_inode_.find(file->inode);
-  if (it != by_inode_.end() && it->second == file) by_inode_.erase(it);
-}
-
-std::unordered_map<InodeId, FilePtr> OpenFileTable::TakeAll() {
-  MutexLock lock(mu_);
-  return std::exchange(by_inode_, {});
+  if (FindLocked(file->inode) == file) by_inode_.erase(file->inode);  // unless it was opened anew already
 }
 
 FilePtr OpenFileTable::Find(InodeId inode) const {
   MutexLock lock(mu_);
   const auto it = by_inode_.find(inode);
-  return it == by_inode_.end() ? nullptr : it->second;
+  return it == by_inode_.end() ? nullptr : it->second.pin.lock();
 }
 
 std::vector<FilePtr> OpenFileTable::All() const {
   std::vector<FilePtr> files;
   MutexLock lock(mu_);
   files.reserve(by_inode_.size());
-  for (const auto& [inode, file] : by_inode_) files.push_back(file);
+  for (const auto& [inode, entry] : by_inode_) {
+    if (FilePtr file = entry.pin.lock()) files.push_back(std::move(file));
+  }
   return files;
 }
 
@@ -114,7 +106,7 @@ Status OpenFileTable::AwaitNotLeaving(InodeId inode, Deadline deadline) {
 
 OpenFile* OpenFileTable::FindLocked(InodeId inode) const {
   const auto it = by_inode_.find(inode);
-  return it == by_inode_.end() ? nullptr : it->second.get();
+  return it == by_inode_.end() ? nullptr : it->second.file;
 }
 
 bool OpenFileTable::HoldIfOpenLocked(InodeId inode) {

@@ -1,5 +1,9 @@
 // The one OpenFile of each regular file that is in use here.
 //
+// Each FilePtr that the table hands out is a pin: the entry stays until the last one is gone, so an inode
+// never has two. Handles and operations hold pins, and WrittenFileSet holds one for a write lease. Dropping
+// the last pin waits for the file's work, so it must happen under no lock and not in the session's reader.
+//
 // The table also orders opens against removals. A request that tells the master "this file is not open here"
 // holds a Leaving guard, taken under the same lock as the check. An open that arrives meanwhile waits for the
 // guard, and then finds out whether the file still exists.
@@ -17,7 +21,6 @@
 #include <vector>
 
 #include "client/files/open_file.h"
-#include "client/files/written_file_set.h"
 #include "common/clock.h"
 #include "common/mutex.h"
 
@@ -54,7 +57,7 @@ class OpenFileTable {
     Leaving orphan;               // set if the file has no name any more
   };
 
-  OpenFileTable(WrittenFileSet* written, const Clock* clock);
+  explicit OpenFileTable(const Clock* clock) : clock_(clock) {}
   // Call once, before the first Open: the data path can be built only after the session began.
   void SetDataFactory(DataFactory factory) { make_file_data_ = std::move(factory); }
 
@@ -62,16 +65,11 @@ class OpenFileTable {
   FilePtr Open(InodeId inode, uint64_t chunk_bytes);
   // Counts one handle less. Operations call OpenHolds::ReleaseFile, which acts on the result.
   Released Release(OpenFile& file);
-  // Removes the entry unless a handle, an operation, a transition or write-back still needs it.
-  void DropIfUnused(const FilePtr& file);
-  // Empties the table. The caller destroys the files, which may block.
-  std::unordered_map<InodeId, FilePtr> TakeAll();
 
   // Null if the file is not in use.
   FilePtr Find(InodeId inode) const;
   std::vector<FilePtr> All() const;
-  // These call `visit(OpenFile&)` under the table's lock and take no reference. The session's reader must use
-  // them: dropping the last reference waits for the file's work, which may be waiting for the reader.
+  // These call `visit(OpenFile&)` under the table's lock and take no pin, for the session's reader.
   template <typename Visitor>
   void Visit(InodeId inode, const Visitor& visit) const {
     MutexLock lock(mu_);
@@ -80,7 +78,7 @@ class OpenFileTable {
   template <typename Visitor>
   void ForEach(const Visitor& visit) const {
     MutexLock lock(mu_);
-    for (const auto& [inode, file] : by_inode_) visit(*file);
+    for (const auto& [inode, entry] : by_inode_) visit(*entry.file);
   }
 
   // The guard is empty if the file is open.
@@ -100,19 +98,24 @@ class OpenFileTable {
   void NoteDetached() { ++detach_count_; }
 
  private:
+  struct Entry {
+    OpenFile* file = nullptr;  // valid under mu_, also while its last pin is being dropped
+    std::weak_ptr<OpenFile> pin;
+  };
+
+  void Drop(OpenFile* file) CAIRN_EXCLUDES(mu_);
   OpenFile* FindLocked(InodeId inode) const CAIRN_REQUIRES(mu_);
   bool HoldIfOpenLocked(InodeId inode) CAIRN_REQUIRES(mu_);
   Leaving BeginLeaving(std::vector<InodeId> inodes) CAIRN_REQUIRES(mu_);
   void EndLeaving(const std::vector<InodeId>& inodes) CAIRN_EXCLUDES(mu_);
 
-  WrittenFileSet* const written_;
   const Clock* const clock_;
   DataFactory make_file_data_;
   std::atomic<uint64_t> detach_count_{0};
 
   mutable Mutex mu_;
   CondVar left_;
-  std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
+  std::unordered_map<InodeId, Entry> by_inode_ CAIRN_GUARDED_BY(mu_);
   std::unordered_multiset<InodeId> leaving_ CAIRN_GUARDED_BY(mu_);
 };
 

@@ -14,12 +14,10 @@ Status OpenHolds::ReleaseFile(const FilePtr& file) {
       // The master no longer needs to keep the file for this session after an unlink.
       CloseLater(file->inode);
     }
-    files_->DropIfUnused(file);
     return Status::Ok();
   }
   // Others may have it open: what was written goes the way of any closed file's. If nobody has, the master
   // recalls the lease and reclaims the chunks.
-  files_->DropIfUnused(file);
   proto::Request request;
   request.mutable_close_orphans()->add_inodes(file->inode.value());
   const Status closed = master_->CallSystem(std::move(request)).status();

@@ -139,7 +139,6 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
     file->changed.NotifyAll();
   }
   if (closed_since) holds_->CloseLater(inode);
-  files_->DropIfUnused(file);
 }
 
 // The grant of the lease that is meant may still be on its way. What is cached is of an older one then, and

@@ -22,37 +22,27 @@ void WrittenFileSet::Mark(const FilePtr& file, bool unsynced) {
     if (unsynced) ++file->data_changes;
     if (std::exchange(file->written, true)) return;
   }
+  Keep(file);
+}
+
+void WrittenFileSet::Keep(const FilePtr& file) {
   MutexLock lock(mu_);
   by_inode_.emplace(file->inode, file);
 }
 
-void WrittenFileSet::Forget(OpenFile& file) {
+void WrittenFileSet::Forget(const FilePtr& file) {
+  MutexLock attach_lock(file->attach_mu);
+  if (file->attached.kind == LeaseKind::kWrite) return;
   MutexLock lock(mu_);
-  MutexLock file_lock(file.mu);
-  Erase(file);
-  file.written = false;
-}
-
-void WrittenFileSet::ForgetIfCommitted(OpenFile& file) {
-  MutexLock lock(mu_);
-  MutexLock file_lock(file.mu);
-  if (!file.written) Erase(file);
-}
-
-// Not by inode alone: the file may have been closed and opened anew.
-void WrittenFileSet::Erase(const OpenFile& file) {
-  const auto found = by_inode_.find(file.inode);
-  if (found != by_inode_.end() && found->second.get() == &file) by_inode_.erase(found);
+  MutexLock file_lock(file->mu);
+  by_inode_.erase(file->inode);
+  file->written = false;
 }
 
 void WrittenFileSet::Clear() {
+  std::unordered_map<InodeId, FilePtr> dropped_unlocked;
   MutexLock lock(mu_);
-  by_inode_.clear();
-}
-
-bool WrittenFileSet::Contains(InodeId inode) {
-  MutexLock lock(mu_);
-  return by_inode_.contains(inode);
+  dropped_unlocked.swap(by_inode_);
 }
 
 std::vector<FilePtr> WrittenFileSet::Files() {

@@ -1,5 +1,5 @@
-// The files that were written under a write lease: write-back has yet to commit them or to lower the lease.
-// The set keeps them alive after their last close.
+// The files with a write lease: write-back has yet to commit them or to lower the lease. The set pins them
+// beyond their last close.
 //
 // Thread-safety: any thread; mu_ comes before OpenFile::mu.
 #pragma once
@@ -17,13 +17,12 @@ class WrittenFileSet {
  public:
   // Something is to be committed; `unsynced`: and to be synced by the next fsync.
   void Mark(const FilePtr& file, bool unsynced = true);
-  // Removes a file that has nothing left to commit.
-  void Forget(OpenFile& file);
-  // Removes the file unless it was written again since its last commit.
-  void ForgetIfCommitted(OpenFile& file);
+  // Adds a file whose data has just been attached to a write lease.
+  void Keep(const FilePtr& file);
+  // Removes the file, unless it has a write lease again.
+  void Forget(const FilePtr& file);
   void Clear();
 
-  bool Contains(InodeId inode);
   std::vector<FilePtr> Files();
   std::vector<FilePtr> Files(const std::vector<InodeId>& among);
 
@@ -41,7 +40,6 @@ class WrittenFileSet {
   void InheritLoss(InodeId inode);
 
  private:
-  void Erase(const OpenFile& file) CAIRN_REQUIRES(mu_);
   void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_) CAIRN_REQUIRES(file.mu);
 
   Mutex mu_;

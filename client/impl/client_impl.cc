@@ -72,6 +72,7 @@ ClientImpl::ClientImpl(ClientParts parts)
       servers_(parts.servers),
       counters_(parts.counters),
       write_timeout_ms_(parts.options.write_timeout_ms),
+      files_(parts.clock),
       workers_(std::make_unique<Scheduler>(kRecallThreads)),
       events_(&cache_, &locks_, &files_, &holds_, &gate_, &kernel_, &recalls_, &purger_, &evictor_, &commits_,
               &syncs_, workers_.get(), &capabilities_, parts.servers,
@@ -92,10 +93,9 @@ ClientImpl::ClientImpl(ClientParts parts)
           },
           RunLaterOn(workers_.get()), parts.lock_hold_back_ms),
       master_(&session_, &cache_),
-      files_(&written_, parts.clock),
       handles_(parts.rules),
       holds_(&master_, &files_),
-      gate_(&session_, &cache_, &master_, &files_, parts.clock, parts.options.request_timeout_ms),
+      gate_(&session_, &cache_, &master_, &files_, &written_, parts.clock, parts.options.request_timeout_ms),
       kernel_(&cache_, &files_, parts.listener, parts.rules),
       access_times_(&session_, &cache_, &kernel_, session_.master_clock(), parts.options.access_times),
       commits_(&session_, &cache_, &shutdown_, &written_, &files_, parts.options.request_timeout_ms),
@@ -172,9 +172,8 @@ ClientImpl::~ClientImpl() {
   recalls_.Stop();
   workers_.reset();
   kernel_.Stop();
+  // The files go with their last pins, while everything that their data may call still exists.
   handles_.Clear();
-  // The files go last, under no lock, while everything that their data may call still exists.
-  const auto files = files_.TakeAll();
   written_.Clear();
 }
 

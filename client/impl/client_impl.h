@@ -285,6 +285,7 @@ class ClientImpl final : public Client {
   const ServerDirectory* const servers_;
   const DataCounters* const counters_;
   const int64_t write_timeout_ms_;
+  OpenFileTable files_;  // outlives every pin
 
   // These call back into later members, but only between Start and the end of the destructor's body.
   std::unique_ptr<Scheduler> workers_;
@@ -298,7 +299,6 @@ class ClientImpl final : public Client {
   ShutdownState shutdown_;
   MasterCalls master_;
   WrittenFileSet written_;
-  OpenFileTable files_;
   HandleTable handles_;
   OpenHolds holds_;
   LeaseGate gate_;

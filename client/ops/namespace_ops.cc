@@ -202,8 +202,7 @@ void NamespaceOps::NameRemoved(const proto::RemoveResult& result, const Attribut
     DropHeld(*file);
   }
   EndTransition(*file);
-  written_->Forget(*file);
-  files_->DropIfUnused(file);
+  written_->Forget(file);
 }
 
 }  // namespace cairn::client

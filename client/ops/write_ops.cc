@@ -100,7 +100,6 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
     CAIRN_RETURN_IF_ERROR(CheckLockKept(handle));
     // Others may have read and replaced its first pieces, so they are not repeated, even if they were lost.
     if (in_pieces && status.code() == StatusCode::kLeaseLost) {
-      written_->Mark(file);  // so that the lease is given back
       CAIRN_RETURN_IF_ERROR(OutcomeOfWrite(handle, Status::Ok(), errors));
     }
     if (unchecked && NeedsPlacement(handle, write, Attached(*file))) return false;
@@ -113,7 +112,6 @@ Result<bool> WriteOps::TryWrite(OpenHandle& handle, uint64_t* offset, std::span<
       CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
       if (*done == 0) *offset = file->data->Size();
       if (*done != 0 && file->data->Size() != *offset + *done) {
-        written_->Mark(file);  // so that the lease is given back
         return AppendWasCutShort();
       }
       CAIRN_RETURN_IF_ERROR(piece.CheckContinues(*offset));
@@ -220,7 +218,6 @@ Status WriteOps::CheckQuota(Handle number, uint64_t offset, uint64_t length) {
   if (!handle || !handle->flags.write) return BadHandle();
   for (WriteCredit credit = CreditFor(*handle->file);;) {
     CAIRN_ASSIGN_OR_RETURN(FileUse use, gate_->Enter(handle->file, {.kind = LeaseKind::kWrite}, handle->caller));
-    written_->Mark(handle->file);  // so that the lease is given back
     if (credit.Covers(offset, length)) return Status::Ok();
     use.Leave();
     CAIRN_RETURN_IF_ERROR(credit.Ask());
@@ -249,7 +246,6 @@ Status WriteOps::TruncateFile(const Caller& caller, const FilePtr& file, uint64_
     need.truncated = &truncated;
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, need, caller));
     if (truncated == Truncated::kEarlier) {
-      written_->Mark(file);  // so that the lease is given back
       return Status::Ok();
     }
     std::unique_lock order(file->order_mu, std::defer_lock);

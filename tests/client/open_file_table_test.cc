@@ -6,6 +6,7 @@
 #include <memory>
 #include <vector>
 
+#include "client/files/written_file_set.h"
 #include "tests/client/fake_file_data.h"
 
 namespace cairn::client::testing {
@@ -26,8 +27,8 @@ class OpenFileTableTest : public ::testing::Test {
   const InodeId other{8};
   ManualClock clock;
   Replicas replicas;
+  OpenFileTable table{&clock};
   WrittenFileSet written;
-  OpenFileTable table{&written, &clock};
 };
 
 TEST_F(OpenFileTableTest, AnOpenWaitsUntilEveryRemovalOfItsFileHasEnded) {
@@ -58,33 +59,22 @@ TEST_F(OpenFileTableTest, AFileThatWasOpenedAgainKeepsItsHold) {
   EXPECT_TRUE(table.Release(*file).held_at_master);
 }
 
-TEST_F(OpenFileTableTest, AClosedFileStaysUntilWriteBackIsDoneWithIt) {
-  const FilePtr file = Open();
-  written.Mark(file);
+TEST_F(OpenFileTableTest, AClosedFileStaysWhileAnybodyPinsIt) {
+  FilePtr file = Open();
+  std::vector<FilePtr> listed = table.All();
   ASSERT_TRUE(table.Release(*file).last);
-  {
-    MutexLock lock(file->mu);
-    file->written = false;  // committed, but its lease has yet to be lowered
-  }
-  table.DropIfUnused(file);
-  EXPECT_EQ(table.Find(inode), file);
-  written.ForgetIfCommitted(*file);
-  table.DropIfUnused(file);
+  file.reset();
+  EXPECT_EQ(Open(), listed.front()) << "whoever works through the list must meet the entry that is in use";
+  listed.clear();
   EXPECT_EQ(table.Find(inode), nullptr);
 }
 
-TEST_F(OpenFileTableTest, ADroppedEntryDoesNotTakeItsSuccessorFromWriteBack) {
-  const FilePtr dropped = Open();
-  ASSERT_TRUE(table.Release(*dropped).last);
-  table.DropIfUnused(dropped);
-  const FilePtr successor = Open();
-  ASSERT_NE(successor, dropped);
-  written.Mark(successor);
-
-  written.ForgetIfCommitted(*dropped);
-  EXPECT_EQ(written.Files(), std::vector{successor});
-  written.Forget(*dropped);
-  EXPECT_EQ(written.Files(), std::vector{successor});
+TEST_F(OpenFileTableTest, AClosedFileStaysUntilWriteBackIsDoneWithIt) {
+  written.Mark(Open());
+  ASSERT_TRUE(table.Release(*table.Find(inode)).last);
+  ASSERT_NE(table.Find(inode), nullptr);
+  written.Forget(table.Find(inode));
+  EXPECT_EQ(table.Find(inode), nullptr);
 }
 
 }  // namespace
