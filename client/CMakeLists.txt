@@ -37,12 +37,14 @@ cairn_library(cairn_client_files
     files/append_hold.cc
     files/commit_sender.cc
     files/credit_account.cc
+    files/file_lease.cc
     files/handle_table.cc
     files/kernel_invalidator.cc
     files/lease_evictor.cc
     files/lease_gate.cc
     files/lease_lowering.cc
     files/lease_purger.cc
+    files/lease_runner.cc
     files/master_calls.cc
     files/open_file.cc
     files/open_file_table.cc
@@ -50,6 +52,7 @@ cairn_library(cairn_client_files
     files/recall_handler.cc
     files/shutdown_state.cc
     files/suspender.cc
+    files/untold_losses.cc
     files/write_back.cc
     files/write_credit.cc
     files/written_file_set.cc

@@ -76,6 +76,9 @@ struct ClientOptions {
   std::string zone = {};
   // A file is synced before a rename puts it in the place of another, so that a power cut leaves one of the two.
   bool rename_sync = true;
+  // For a mount, whose kernel may drop an error or give it to another process: calls do not report earlier losses. The caller
+  // does, from Client::LastLoss.
+  bool caller_reports_losses = false;
 };
 
 class ChangeFeed;    // client/feed/change_feed.h
@@ -262,6 +265,10 @@ class Client {
   virtual Status Fsync(Handle, bool data_only) = 0;
   virtual Status FsyncInode(InodeId inode) = 0;       // directories: durable at the master
   virtual Status Close(Handle) = 0;                   // as Flush; the handle is gone afterwards whatever is returned
+  // The latest loss in the handle's file since it was opened, reported or not. Waits for no server.
+  virtual DataLoss LastLoss(Handle) { return {}; }
+  // With caller_reports_losses: a program has certainly seen a call fail, so the Fsync of a later open does not repeat that.
+  virtual void NoteFailureSeen(Handle) {}
   // The end of a mount: every dirty file as Fsync, then all disks as SyncEverything, which only warns if some do not answer.
   virtual Status SyncAll() = 0;
   // What anybody has closed or flushed so far is on the disks of all chunkservers that are up, and at the master. Names those that do not say so.

@@ -143,6 +143,13 @@ struct OpenFlags {
   bool execute = false;  // execve: permission to execute is enough to read
 };
 
+// Changes to a file were accepted, and are gone.
+struct DataLoss {
+  int64_t at_ns = 0;  // when that was noticed, on the client's clock; each loss of a file has a later time. 0: there is none
+  Status status;
+  bool of_writer = false;  // the handle that was asked is open for writing
+};
+
 // Those of OpenFlags that fcntl(F_SETFL) may change while a file is open.
 struct StatusFlags {
   bool append = false;

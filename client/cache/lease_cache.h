@@ -27,6 +27,7 @@
 #include <set>
 
 #include "client/cache/absent_xattrs.h"
+#include "client/cache/held_lease.h"
 #include "client/cache/prefetch_budget.h"
 #include "client/data/file_data.h"
 #include "client/session/session.h"
@@ -40,17 +41,6 @@ class ClientHandover;
 }
 
 namespace cairn::client {
-
-enum class LeaseKind : uint8_t { kNone = 0, kRead = 1, kWrite = 2 };
-
-struct HeldLease {
-  LeaseKind kind = LeaseKind::kNone;
-  uint64_t number = 0;
-  // Equal while some lease on the inode was held without interruption: what was read under one number is
-  // still good under the next one.
-  uint64_t tenure = 0;
-  bool operator==(const HeldLease&) const = default;
-};
 
 // A copy of what is cached of one inode.
 struct NodeView {

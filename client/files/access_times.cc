@@ -21,11 +21,8 @@ AccessTimeTracker::AccessTimeTracker(Session* session, LeaseCache* cache, Kernel
 bool AccessTimeTracker::NoteFileAccess(OpenFile& file) {
   TimeSpec written;
   {
-    MutexLock lock(file.attach_mu);
-    if (file.attached.kind == LeaseKind::kWrite) written = file.data->Mtime();
-  }
-  {
     MutexLock lock(file.mu);
+    if (file.lease.writing()) written = file.data->Mtime();
     if (file.ignored_mtime == written) written = {};
   }
   return cache_->NoteAccess(file.inode, WallTime(*clock_), written, mode_);

@@ -35,7 +35,7 @@ bool AwaitCallEnd(OpenFile& file, AppendCall& call, const std::function<void()>&
     waiting();
     const MutexLock lock(file.mu);
     if (std::exchange(end, file.appends.call_end) != file.appends.call_end) gap = {};
-    if (file.appends.call_writes == 0 || file.users == 0) {
+    if (file.appends.call_writes == 0 || file.lease.users() == 0) {
       gap += pause;
       all_gaps += pause;
     }
@@ -96,7 +96,7 @@ void AppendPiece::NoteWritten(uint64_t end) {
   file_.appends.call_lease = lease;
 }
 
-void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::function<void()>& waiting) {
+void CloseGateBetweenAppends(OpenFile& file, uint64_t lease, const std::function<void()>& waiting) {
   {
     const MutexLock lock(file.mu);
     ++file.appends.waiting_recalls;
@@ -106,11 +106,11 @@ void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::fu
     if (awaited && !AwaitCallEnd(file, *awaited, waiting))
       CAIRN_LOG(Warning, "inode {}: giving back its lease during an append that has stalled",
                 ToString(file.inode));
-    BeginTransition(file, false, waiting);
+    CloseGate(file, Patience::kUnlimited, waiting);
     // A call that was already past AwaitRecalls may have written meanwhile. No further one can.
     const std::shared_ptr<AppendCall> latest = CallHolding(file, lease);
     if (!latest || latest == awaited) break;
-    EndTransition(file);
+    OpenGate(file);
   }
   const MutexLock lock(file.mu);
   if (file.appends.call_lease <= lease) file.appends.call_lease = 0;
@@ -120,7 +120,8 @@ void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::fu
 
 bool RecallAwaitsAppend(OpenFile& file) {
   if (!file.mu.try_lock()) return false;
-  const bool awaits = file.appends.waiting_recalls > 0 && file.appends.call_lease != 0 && !file.transition;
+  const bool awaits =
+      file.appends.waiting_recalls > 0 && file.appends.call_lease != 0 && !file.lease.ending();
   file.mu.unlock();
   return awaits;
 }

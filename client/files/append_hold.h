@@ -45,9 +45,9 @@ class AppendPiece {
   const std::shared_ptr<AppendCall> call_;
 };
 
-// BeginTransition for the recall of `lease`, between two appending calls. `waiting` is called at least once a
+// CloseGate for the recall of `lease`, between two appending calls. `waiting` is called at least once a
 // second.
-void BeginTransitionBetweenAppends(OpenFile& file, uint64_t lease, const std::function<void()>& waiting);
+void CloseGateBetweenAppends(OpenFile& file, uint64_t lease, const std::function<void()>& waiting);
 
 // Whether a recall is waiting for a call now. Never blocks, and may therefore miss it; ask repeatedly.
 bool RecallAwaitsAppend(OpenFile& file);

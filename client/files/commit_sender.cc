@@ -8,6 +8,7 @@
 
 #include "client/interrupt.h"
 #include "client/session/convert.h"
+#include "common/log.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -45,18 +46,36 @@ CommitSender::CommitSender(Session* session, LeaseCache* cache, ShutdownState* s
       files_(files),
       request_timeout_ms_(request_timeout_ms) {}
 
-void CommitSender::Take(const FilePtr& file, PendingCommit* commit) {
-  {
-    MutexLock lock(file->mu);
-    file->written = false;  // before it is taken: a write after this is committed by the next round
+CommitItem CommitSender::Take(const FilePtr& file) {
+  CommitItem item{.file = file};
+  MutexLock lock(file->mu);
+  item.lease = file->lease.held();
+  file->written = false;  // a write after this is committed by the next round
+  if (!file->lease.writing()) return item;
+  item.commit = file->data->TakeCommit();
+  Complete(file, &item.commit);
+  return item;
+}
+
+void CommitSender::TakeLast(Result<PendingCommit> sealed, CommitItem* item) {
+  const FilePtr& file = item->file;
+  if (!sealed.ok()) {
+    // Replicas may be sealed already, so the lease goes all the same. The master recovers the chunks that
+    // stay unsealed, and may find other bytes than those read here. Only the seal fails if the file is just
+    // being deleted or replaced.
+    if (!file->data->Clean())
+      CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
+                sealed.status().ToString());
+    item->keep = LeaseKind::kNone;
   }
-  *commit = file->data->TakeCommit();
-  Complete(file, commit);
+  item->commit = sealed.ok() ? *std::move(sealed) : file->data->TakeCommit();
+  MutexLock lock(file->mu);
+  Complete(file, &item->commit);
+  file->written = false;
+  file->uncommitted.OnReturning();
 }
 
 void CommitSender::Complete(const FilePtr& file, PendingCommit* commit) {
-  const auto view = cache_->Peek(file->inode);
-  MutexLock lock(file->mu);
   if (commit->mtime && file->ignored_mtime == commit->mtime) commit->mtime.reset();
   if (commit->mtime) {
     commit->writers = file->writers;
@@ -74,18 +93,23 @@ void CommitSender::Complete(const FilePtr& file, PendingCommit* commit) {
     });
   }
   // The file may have been read since, and the master may have that newer atime already.
-  if (commit->held && commit->held->atime && view)
+  if (!commit->held || !commit->held->atime) return;
+  if (const auto view = cache_->Peek(file->inode))
     commit->held->atime = std::max(*commit->held->atime, view->attr.atime);
 }
 
-void CommitSender::Restore(OpenFile& file, PendingCommit commit) {
-  if (commit.held) {
-    HeldAttributes held = *commit.held;
+void CommitSender::Restore(CommitItem& item) {
+  OpenFile& file = *item.file;
+  PendingCommit commit = std::exchange(item.commit, {});
+  const auto released_unlocked = std::move(commit.rights_under_way);
+  {
     MutexLock lock(file.mu);
-    if (file.held) held.Merge(*file.held);  // set since
-    file.held = held;
+    if (file.lease.held().tenure != item.lease.tenure) return;
+    if (commit.held && file.held) commit.held->Merge(*file.held);  // set since
+    if (commit.held) file.held = commit.held;
+    if (file.lease.held() == item.lease) file.data->RestoreCommit(std::move(commit));
   }
-  file.data->RestoreCommit(std::move(commit));
+  written_->Mark(item.file, /*unsynced=*/false);
 }
 
 void CommitSender::Send(std::vector<CommitItem>& items) {
@@ -110,15 +134,13 @@ void CommitSender::OnReply(const proto::WriteBackOp& sent, const proto::Reply& r
     const auto failure = std::find_if(failures.begin(), failures.end(),
                                       [&](const auto& each) { return each.inode() == commit.inode(); });
     files_->Visit(InodeId(commit.inode()), [&](OpenFile& file) {
-      if (failure == failures.end()) {
-        MutexLock lock(file.mu);
-        file.uncommitted.OnCommitted(commit.size(), FromProto(commit.ctime()));
-        return;
-      }
+      MutexLock lock(file.mu);
+      if (failure == failures.end())
+        return file.uncommitted.OnCommitted(commit.size(), FromProto(commit.ctime()));
       const StatusCode code = FromProto(failure->status()).code();
       const bool last_chance = code == StatusCode::kLeaseLost || commit.keep() != proto::LEASE_WRITE;
       if (last_chance && !commit.times_follow() && code != StatusCode::kStaleHandle)
-        written_->LoseUncommitted(file, session_->answered_renewal());
+        LoseUncommitted(file, session_->answered_renewal());
     });
   }
 }
@@ -141,21 +163,12 @@ Status CommitSender::TellHeld(const FilePtr& file) {
   if (!use) return Status::Ok();  // they went with the lease
   std::unique_lock order(file->order_mu, std::defer_lock);
   CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
-  std::vector<CommitItem> items(1);
+  std::vector items{Take(file)};
   CommitItem& item = items.front();
-  item.file = file;
-  {
-    MutexLock lock(file->attach_mu);
-    item.lease = file->attached.number;
-  }
-  Take(file, &item.commit);
   if (item.commit.empty()) return Status::Ok();
   Send(items);
   if (IsOver(item.result)) return Status::Ok();  // they went with the lease
-  if (!item.result.ok()) {
-    Restore(*file, std::move(item.commit));
-    written_->Mark(file);
-  }
+  if (!item.result.ok()) Restore(item);
   return item.result;
 }
 
@@ -176,14 +189,14 @@ proto::Request CommitSender::CommitRequest(const std::vector<CommitItem>& items)
   for (const CommitItem& item : items) {
     proto::InodeCommit* commit = op->add_commits();
     commit->set_inode(item.file->inode.value());
-    commit->set_lease(item.lease);
+    commit->set_lease(item.lease.number);
     FillCommit(item.commit, commit);
     // Keep a read lease, because the cache is in use until the reply. LowerIdle releases it afterwards.
     commit->set_keep(item.keep == LeaseKind::kWrite                            ? proto::LEASE_WRITE
                      : item.keep == LeaseKind::kRead || !shutdown_->stopping() ? proto::LEASE_READ
                                                                                : proto::LEASE_NONE);
     commit->set_still_open(item.still_open);
-    cache_->SetWritten(item.file->inode, item.lease, item.file->data->Size(), item.commit.mtime,
+    cache_->SetWritten(item.file->inode, item.lease.number, item.file->data->Size(), item.commit.mtime,
                        AllocatedChange(item.commit));
   }
   request.mutable_credentials()->set_groups_known(true);

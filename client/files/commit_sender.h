@@ -1,8 +1,8 @@
 // Builds and sends commits: the size, times, seals and held attributes of a written file.
 //
-//   commits.Take(file, &item.commit);
+//   std::vector items{commits.Take(file)};
 //   commits.Send(items);
-//   if (!item.result.ok()) commits.Restore(*file, std::move(item.commit));
+//   if (!items[0].result.ok()) commits.Restore(items[0]);
 //
 // Thread-safety: any thread; from Take to the reply the caller holds the file's order_mu or has closed its
 // gate, so that commits stay in order.
@@ -23,7 +23,7 @@ namespace cairn::client {
 
 struct CommitItem {
   FilePtr file;
-  uint64_t lease = 0;
+  HeldLease lease;
   PendingCommit commit;
   LeaseKind keep = LeaseKind::kWrite;
   bool still_open = false;
@@ -35,12 +35,13 @@ class CommitSender {
   CommitSender(Session* session, LeaseCache* cache, ShutdownState* shutdown, WrittenFileSet* written,
                OpenFileTable* files, int64_t request_timeout_ms);
 
-  // Takes everything that is pending for the file.
-  void Take(const FilePtr& file, PendingCommit* commit);
-  // Adds the held attributes. Call it for every commit that was taken from FileData directly.
-  void Complete(const FilePtr& file, PendingCommit* commit);
-  // Puts back what the master did not get.
-  void Restore(OpenFile& file, PendingCommit commit);
+  // Takes everything that is pending for the file; nothing without a write lease.
+  CommitItem Take(const FilePtr& file);
+  // The last commit of a lease, behind the closed gate. `sealed` is the outcome of FileData::FlushAndSeal;
+  // after a failure not even a read lease is kept.
+  void TakeLast(Result<PendingCommit> sealed, CommitItem* item);
+  // Puts back what the master did not get, unless its lease has ended.
+  void Restore(CommitItem& item);
   // Sends the commits in one request; sets each item's result.
   void Send(std::vector<CommitItem>& items);
   // The same, and runs `meanwhile` while the master is at work.
@@ -60,6 +61,8 @@ class CommitSender {
   Status TellRights(InodeId inode);
 
  private:
+  // Adds what FileData does not know, such as the held attributes.
+  void Complete(const FilePtr& file, PendingCommit* commit) CAIRN_REQUIRES(file->mu);
   proto::Request CommitRequest(const std::vector<CommitItem>& items);
   void CommitAnswered(const Result<proto::Reply>& reply, std::vector<CommitItem>& items);
 

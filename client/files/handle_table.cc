@@ -3,6 +3,19 @@
 #include <utility>
 
 namespace cairn::client {
+namespace {
+
+void MarkSeen(OpenHandle& handle) CAIRN_REQUIRES(handle.file->mu) {
+  OpenFile& file = *handle.file;
+  const uint64_t before = std::exchange(handle.failures_seen, file.failures.number);
+  const bool inherited = !std::exchange(handle.own_loss_taken, true);
+  if (inherited || file.failures.loss_number > before) (void)file.shared.untold.Take(file.inode);
+  if (file.failures.number == before) return;
+  file.failures.seen = true;
+  if (file.failures.latest.code() == StatusCode::kIoError) file.data->OnLossTold();
+}
+
+}  // namespace
 
 Status CheckLockKept(const OpenHandle& handle) {
   if (!handle.lock_lost.load(std::memory_order_relaxed)) return Status::Ok();
@@ -18,11 +31,21 @@ StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>&
   return now.value_or(StatusFlags{opened.append, opened.direct, opened.sync, opened.no_atime});
 }
 
-HandleTable::HandleTable(ClientRules rules) : rules_(rules) {}
+void HandleTable::CountIfSure(const OpenHandle& handle, int change) const {
+  if (!handle.flags.write || caller_reports_losses_) return;
+  MutexLock lock(handle.file->mu);
+  handle.file->failures.sure_handles += change;
+}
 
 Handle HandleTable::Add(HandlePtr handle) {
-  if (handle->file) handle->attribute_losses_seen = handle->file->attribute_losses;
-  if (handle->file) handle->master_losses_seen = handle->file->master_losses.load();
+  CountIfSure(*handle, 1);
+  {
+    OpenFile& file = *handle->file;
+    MutexLock lock(file.mu);
+    CountFailures(file);
+    handle->failures_before = handle->failures_taken = handle->failures_seen = file.failures.number;
+    handle->master_losses_seen = file.master_losses.load();
+  }
   MutexLock lock(mu_);
   const uint64_t number = next_handle_++;
   by_number_.emplace(number, std::move(handle));
@@ -41,6 +64,7 @@ HandlePtr HandleTable::Remove(Handle handle) {
   if (it == by_number_.end()) return nullptr;
   HandlePtr open = std::move(it->second);
   by_number_.erase(it);
+  CountIfSure(*open, -1);
   return open;
 }
 
@@ -61,20 +85,17 @@ bool HandleTable::OpenedShared(Handle handle) {
 }
 
 Status HandleTable::TakeError(OpenHandle& handle) {
-  const WriteError error = handle.file->data->LastWriteError();
-  MutexLock lock(handle.mu);
-  if (!handle.inherited_error.ok()) return std::exchange(handle.inherited_error, Status::Ok());
-  const uint64_t losses = handle.file->attribute_losses;
-  const bool write_failed = error.number > handle.errors_seen;
-  if ((!write_failed && losses == handle.attribute_losses_seen) || !rules_.Hold(ClientRule::kLossIsTold))
-    return Status::Ok();
-  if (rules_.Hold(ClientRule::kLossIsToldOnce)) {
-    if (write_failed) handle.errors_seen = error.number;
-    handle.attribute_losses_seen = losses;
-  }
-  if (write_failed) handle.file->write_failure_told = true;
-  if (!write_failed || error.status.code() == StatusCode::kIoError) handle.file->data->OnLossTold();
-  return write_failed ? error.status : AttributesLost(handle.file->inode);
+  OpenFile& file = *handle.file;
+  MutexLock lock(file.mu);
+  CountFailures(file);
+  const FileFailures& failures = file.failures;
+  const bool fresh = failures.number > handle.failures_taken;
+  const bool inherited = !handle.own_loss_taken && !caller_reports_losses_;
+  if (!(fresh || inherited) || !rules_.Hold(ClientRule::kLossIsTold)) return Status::Ok();
+  if (rules_.Hold(ClientRule::kLossIsToldOnce)) handle.failures_taken = failures.number;
+  if (caller_reports_losses_) return failures.loss_number == failures.number ? Status::Ok() : failures.latest;
+  MarkSeen(handle);
+  return fresh ? failures.latest : handle.own_loss.status;
 }
 
 HandleTable::Contents HandleTable::Export() {
@@ -84,6 +105,7 @@ HandleTable::Contents HandleTable::Export() {
 
 void HandleTable::Import(Contents contents) {
   MutexLock lock(mu_);
+  for (const auto& [number, handle] : contents.by_number) CountIfSure(*handle, 1);
   by_number_ = std::move(contents.by_number);
   next_handle_ = contents.next_handle;
 }
@@ -97,12 +119,29 @@ void NoteWriter(const OpenHandle& handle) {
     file.writers.push_back(handle.caller.uid);
 }
 
-Status UntoldError(OpenHandle& handle) {
-  const WriteError error = handle.file->data->LastWriteError();
-  MutexLock lock(handle.mu);
-  if (error.number > handle.errors_seen) return error.status;
-  return handle.file->attribute_losses == handle.attribute_losses_seen ? handle.inherited_error
-                                                                       : AttributesLost(handle.file->inode);
+DataLoss LastLoss(OpenHandle& handle) {
+  OpenFile& file = *handle.file;
+  const MutexLock lock(file.mu);
+  CountFailures(file);
+  const bool in_file =
+      file.failures.loss_number > handle.failures_before && file.failures.loss.at_ns > handle.own_loss.at_ns;
+  DataLoss loss = in_file ? file.failures.loss : handle.own_loss;
+  loss.of_writer = handle.flags.write;
+  return loss;
+}
+
+void NoteFailureSeen(OpenHandle& handle) {
+  const MutexLock lock(handle.file->mu);
+  MarkSeen(handle);
+}
+
+Status UnseenError(OpenHandle& handle) {
+  OpenFile& file = *handle.file;
+  const MutexLock lock(file.mu);
+  CountFailures(file);
+  if (file.failures.number > handle.failures_taken) return file.failures.latest;
+  if (file.failures.loss_number > handle.failures_seen) return file.failures.loss.status;
+  return handle.own_loss_taken ? Status::Ok() : handle.own_loss.status;
 }
 
 }  // namespace cairn::client

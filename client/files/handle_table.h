@@ -19,14 +19,19 @@ Status CheckLockKept(const OpenHandle& handle);
 // The flags of one read or write: `now` if given, otherwise those of the open.
 StatusFlags FlagsNow(const OpenHandle& handle, const std::optional<StatusFlags>& now);
 
-// What HandleTable::TakeError would return, without taking it.
-Status UntoldError(OpenHandle& handle);
+// As in Client.
+DataLoss LastLoss(OpenHandle& handle);
+void NoteFailureSeen(OpenHandle& handle);
+// The latest failure, unless a program has seen it through this handle.
+Status UnseenError(OpenHandle& handle);
 // Call before a write.
 void NoteWriter(const OpenHandle& handle);
 
 class HandleTable {
  public:
-  explicit HandleTable(ClientRules rules);
+  // `caller_reports_losses` as in ClientOptions.
+  HandleTable(ClientRules rules, bool caller_reports_losses)
+      : rules_(rules), caller_reports_losses_(caller_reports_losses) {}
 
   Handle Add(HandlePtr handle);
   // Both return null if the handle is not open.
@@ -36,7 +41,8 @@ class HandleTable {
 
   bool MayKeepCache(Handle handle);
   bool OpenedShared(Handle handle);
-  // The file's latest write-behind failure, once per handle.
+  // The file's latest write-behind failure, once per handle. Call it only for an error that the
+  // program will get.
   Status TakeError(OpenHandle& handle);
 
   // For a handover.
@@ -48,7 +54,10 @@ class HandleTable {
   void Import(Contents contents);
 
  private:
+  void CountIfSure(const OpenHandle& handle, int change) const;
+
   const ClientRules rules_;
+  const bool caller_reports_losses_;
 
   Mutex mu_;
   std::unordered_map<uint64_t, HandlePtr> by_number_ CAIRN_GUARDED_BY(mu_);

@@ -158,10 +158,10 @@ void KernelInvalidator::InvalidateUnawaited(const proto::Reply& reply) {
 // The kernel drops pages in order and blocks at a locked one. So this drops all but the pages of operations
 // that wait for the lease. Returns false if there are no such operations.
 bool KernelInvalidator::InvalidateAround(InodeId inode, OpenFile& file) {
-  std::vector<std::pair<uint64_t, uint64_t>> awaited;
+  std::vector<ByteRange> awaited;
   {
     MutexLock lock(file.mu);
-    if (file.acquiring == 0) return false;
+    if (file.awaited.empty()) return false;
     awaited = file.awaited;
   }
   std::sort(awaited.begin(), awaited.end());

@@ -56,11 +56,8 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
     }
     if (!must_ask) {
       CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, DeadlineAfter(request_timeout_ms_)));
-      const HeldLease held = cache_->Lease(file->inode);
-      if (held.kind >= need.kind && cache_->Peek(file->inode) && session_->LeasesValid()) {
-        if (AttachEntered(file, held)) return use;
-        continue;
-      }
+      CAIRN_ASSIGN_OR_RETURN(const bool attached, Attach(file, need, &use));
+      if (attached && session_->LeasesValid()) return use;
     }
     if (limit.Expired()) {
       ChargeFailedWait(request_timeout_ms_);
@@ -73,11 +70,11 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
     {
       // An append may have got the lease since. This request is then queued behind a recall that waits for the
       // append, which may wait for a page that this operation has locked.
-      const InterruptScope scope([&] { return lease_is_here |= need.length != 0 && RecallAwaitsAppend(*file); });
+      const InterruptScope scope([&] { return lease_is_here |= need.locked.first != need.locked.second && RecallAwaitsAppend(*file); });
       acquired = Acquire(file, need, caller);
       if (!acquired.ok() && need.ask > need.kind && acquired.code() != StatusCode::kInterrupted) {
         // More was asked for than is needed (the master's disk may be too full for writers).
-        acquired = Acquire(file, {.kind = need.kind, .offset = need.offset}, caller);
+        acquired = Acquire(file, {.kind = need.kind, .offset = need.offset, .locked = need.locked}, caller);
       }
     }
     if (lease_is_here && acquired.code() == StatusCode::kInterrupted) continue;
@@ -87,13 +84,12 @@ Result<FileUse> LeaseGate::Enter(const FilePtr& file, const LeaseNeed& need, con
     }
     CAIRN_RETURN_IF_ERROR(acquired);
     must_ask = false;
-    FileUse use(file);  // entered by the session's reader
-    const HeldLease held = cache_->Lease(file->inode);
-    if (held.kind >= need.kind && cache_->Peek(file->inode)) {
-      if (AttachEntered(file, held)) return use;
+    {
+      FileUse use(file.get());  // entered by the session's reader
+      CAIRN_ASSIGN_OR_RETURN(const bool attached, Attach(file, need, &use));
+      if (attached) return use;
     }
     if (need.truncated != nullptr && *need.truncated != Truncated::kNotYet) *need.truncated = Truncated::kEarlier;
-    use.Leave();
     std::this_thread::sleep_for(milliseconds(1));  // what was granted is just being given back
   }
 }
@@ -111,15 +107,12 @@ void LeaseGate::NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_
 Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Caller& caller) {
   const LeaseKind kind = std::max(need.kind, need.ask);
   const LeaseKind held_before = cache_->Lease(file->inode).kind;
-  std::optional<Acquiring> waiting(std::in_place, *file, need.offset.value_or(0), need.length);
+  std::optional<Acquiring> waiting(std::in_place, *file, need.locked);
   bool entered = false;
   const auto on_reply = [&](const proto::Reply& reply) {
     if (!Grants(reply, file->inode, kind)) return;
-    // A transition under way ends a lease that came before this one, and waits for nobody who enters now: it
-    // has counted the users already, or will wait for this one, too, which is short.
     MutexLock lock(file->mu);
-    ++file->users;
-    ++file->entered;
+    file->lease.EnterWithGrant();
     file->granted = steady_clock::now();
     entered = true;
   };
@@ -152,53 +145,26 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
   return Status::Ok();
 }
 
-bool LeaseGate::AttachEntered(const FilePtr& pin, const HeldLease& held) {
-  OpenFile& file = *pin;
-  MutexLock lock(file.attach_mu);
-  if (file.taking_lease) {
-    const Acquiring waiting(file, 0, 0);
-    while (file.taking_lease) {
-      AboutToWait(Awaited::kLease);
-      file.lease_taken.WaitFor(file.attach_mu, milliseconds(50));
-      if (file.taking_lease && ThreadInterrupted()) return false;
-    }
+Result<bool> LeaseGate::Attach(const FilePtr& file, const LeaseNeed& need, FileUse* use) {
+  {
+    MutexLock lock(file->mu);
+    CAIRN_RETURN_IF_ERROR(AwaitAttachable(*file, need.locked));
+    const std::optional<NodeView> view = cache_->Peek(file->inode);
+    if (!view || view->lease.kind < need.kind) return false;
+    use->set_lease(view->lease);
+    if (view->lease == file->lease.held()) return true;
+    AttachLease(*file, *view, *cache_);
+    cache_->NoteData(file->inode);
   }
-  HeldLease& attached = file.attached;
-  if (attached == held) return true;
-  // This thread looked before another one was granted a newer lease, under which something may be written already, or before it was given back.
-  if (cache_->Lease(file.inode) != held) return false;
-  const bool continuous = attached.kind != LeaseKind::kNone && attached.tenure == held.tenure;
-  // What was buffered or read under a lease that was lost in between is not to be believed.
-  if (attached.kind != LeaseKind::kNone && !continuous) {
-    file.data->Detach();
-    LoseHeld(file);
-  }
-  const auto view = cache_->Peek(file.inode);
-  if (view && !continuous && view->attr.chunk_bytes != 0 && file.chunk_bytes.exchange(view->attr.chunk_bytes) != view->attr.chunk_bytes)
-    file.data->SetChunkBytes(view->attr.chunk_bytes);
-  uint64_t size = view ? view->attr.size : 0;
-  if (continuous && attached.kind == LeaseKind::kWrite) size = std::max(size, file.data->Size());
-  std::vector<ChunkPlace> known = cache_->Layout(file.inode, held.number);
-  if (held.kind == LeaseKind::kWrite) {
-    file.data->AttachWrite(Epoch(held.number), size, std::move(known));
-    written_->Keep(pin);
-    MutexLock state(file.mu);
-    if (file.uncommitted.returned()) file.uncommitted = {};  // the master had them before it granted this lease
-  } else {
-    file.data->AttachRead(size, std::move(known));
-  }
-  attached = held;
-  file.access_noted_until_ns.store(0, std::memory_order_relaxed);
-  cache_->NoteData(file.inode);
+  if (use->lease().kind == LeaseKind::kWrite) written_->Keep(file);
   return true;
 }
 
 Result<FileUse> LeaseGate::EnterIfHolding(const FilePtr& file, Deadline deadline) {
   CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, deadline));
-  const HeldLease held = cache_->Lease(file->inode);
-  if (held.kind != LeaseKind::kWrite || !cache_->Peek(file->inode) || !session_->LeasesValid()) return FileUse();
-  if (!AttachEntered(file, held)) return FileUse();
-  return use;
+  if (!session_->LeasesValid()) return FileUse();
+  CAIRN_ASSIGN_OR_RETURN(const bool attached, Attach(file, {.kind = LeaseKind::kWrite}, &use));
+  return attached ? std::move(use) : FileUse();
 }
 
 // Where a write follows, the lease for it is taken now: what the kernel asks for before it is answered from that.
@@ -229,7 +195,7 @@ void LeaseGate::NoteWrite(OpenFile& file, uint64_t offset, uint64_t length) {
   MutexLock lock(file.mu);
   if (length != 0) {
     file.uncommitted.OnWritten(offset + length);
-    file.write_failure_told = false;
+    file.failures.seen = false;
   }
   file.taken_by_read = false;
   file.last_write = offset;

@@ -1,8 +1,5 @@
 // Lets an operation into a file under the lease that it needs: acquires the lease if necessary, and attaches
-// the file's data to it. open_file.h explains the gate.
-//
-//   CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate.Enter(file, {.kind = LeaseKind::kWrite}, caller));
-//   file->data->Write(...);  // a recall waits until `use` is gone
+// the file's data to it. open_file.h explains the gate, and LeaseRunner repeats what a lost lease interrupts.
 //
 // It also learns which files are read just before they are written, so that a read can ask for the write
 // lease at once.
@@ -33,8 +30,7 @@ struct LeaseNeed {
   // Where in the file it works, for the layout that comes with the lease and the chunk that is announced with
   // it.
   std::optional<uint64_t> offset;
-  // The length of the read or write. The kernel may keep these pages locked until the reply.
-  uint64_t length = 0;
+  ByteRange locked;  // the kernel may keep these pages locked until the reply
   bool truncate_to_zero = false;
   bool open_for_write = false;     // the truncation is through a descriptor
   uint64_t shrink_to = 0;          // as in LeaseOp, if the lease has to be requested
@@ -68,8 +64,8 @@ class LeaseGate {
   Status Acquire(const FilePtr& file, const LeaseNeed& need, const Caller& caller);
   // Detects a read lease that is followed by a write lease (OpenFile::reads_before_writes).
   void NoteGrant(OpenFile& file, const LeaseNeed& need, LeaseKind held_before);
-  // False: there is another lease by now, or the caller was interrupted.
-  bool AttachEntered(const FilePtr& pin, const HeldLease& held);
+  // For an operation that has entered. False: the session has no lease of that kind.
+  Result<bool> Attach(const FilePtr& file, const LeaseNeed& need, FileUse* use);
 
   Session* const session_;
   LeaseCache* const cache_;

@@ -9,16 +9,12 @@
 #include "client/client.h"
 #include "client/files/master_calls.h"
 #include "client/interrupt.h"
-#include "common/log.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
 namespace {
 
 constexpr size_t kSealThreads = 8;
-// An operation that finds its data detached begins again under a new lease.
-constexpr int kAttempts = 3;
-constexpr int kMostAttempts = 100;
 
 // Calls work(0) .. work(count - 1) from this thread and some of the scheduler's, and waits for all of them.
 // Never waits for a thread that is not there: this one does what nobody else has begun.
@@ -80,18 +76,21 @@ void LeaseLowering::LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool o
       if (item.keep == LeaseKind::kNone)
         access_times_->PostAccess(item.file->inode, cache_->TakeAccess(item.file->inode));
     }
+    const auto seal = [this](CommitItem& item) {
+      commits_->TakeLast(item.file->data->FlushAndSeal([](uint64_t) {}), &item);
+    };
     std::vector<CommitItem*> unsealed;  // others are done sooner than a thread is woken
     for (CommitItem& item : items) {
       const auto seals = keep == LeaseKind::kRead ? item.file->data->SealIdle(0) : FileData::IdleSeals{};
       if (seals.closed && !seals.unfinished) {
-        SealForCommit(item);
+        seal(item);
       } else {
         unsealed.push_back(&item);
       }
     }
     InParallel(*workers_, unsealed.size(), [&](size_t i) {
       const InterruptScope scope([this] { return shutdown_->GaveUp(); });
-      SealForCommit(*unsealed[i]);
+      seal(*unsealed[i]);
     });
     if (only_if_idle) {
       commits_->SendInBackground(items);
@@ -123,117 +122,58 @@ void LeaseLowering::GiveUpRefusedWrites(InodeId inode) {
   LowerIdle({file}, LeaseKind::kNone);
 }
 
-bool LeaseLowering::Again(const FilePtr& file, Attempts* attempts, uint64_t offset, uint64_t length) {
-  if (attempts->made++ == 0) return true;
-  const HeldLease attached = Attached(*file);
-  const bool closed =
-      attempts->made > 2 && attached.kind == LeaseKind::kWrite && attached.number == attempts->lease;
-  attempts->lease = attached.number;
-  // A lease transition or another thread interfered, so retry under the next lease.
-  if (!closed) return attempts->made <= kMostAttempts;
-  if (++attempts->in_vain > kAttempts) return false;
-  // This lease's chunks are closed, because its return began but did not reach the master. Writing needs a
-  // new lease, even if readers are using this one.
-  const Acquiring waiting(*file, offset, length);
-  LowerIdle({file}, LeaseKind::kNone, /*only_if_idle=*/false);
-  return true;
-}
-
 bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item) {
-  if (!(only_if_idle ? BeginTransition(*file, true, [] {}) : BeginTransitionInterruptibly(*file)))
-    return false;
-  item->file = file;
-  item->keep = keep;
-  bool appends = false;
+  if (!CloseGate(*file, only_if_idle ? Patience::kNone : Patience::kUntilInterrupted)) return false;
+  HeldLease unusable;
   {
     MutexLock lock(file->mu);
-    item->still_open = file->handles > 0;
-    appends = file->appends.call_lease != 0;
-  }
-  if (item->still_open && keep != LeaseKind::kNone && (only_if_idle || appends)) {
-    EndTransition(*file);
-    return false;
-  }
-  HeldLease held;
-  {
-    MutexLock lock(file->attach_mu);
-    file->taking_lease = true;
-    held = cache_->Lease(file->inode);
-    if (held.kind == LeaseKind::kWrite && file->attached.kind == LeaseKind::kNone) {
-      // Created and never written: the chunk announced with it is given back as never begun.
-      if (const auto view = cache_->Peek(file->inode)) {
-        file->data->AttachWrite(Epoch(held.number), view->attr.size,
-                                cache_->Layout(file->inode, held.number));
-        file->attached = held;
-      } else {
-        // A repeated request's grant brings no size or layout: the master recovers the chunk.
-        (void)access_times_->DropLease(file->inode, held.number);  // nothing was exposed
-        if (!shutdown_->stopping()) PostRelease(*file, held.number);
-      }
+    *item = {.file = file, .keep = keep, .still_open = file->handles > 0};
+    const bool opened_again =
+        item->still_open && keep != LeaseKind::kNone && (only_if_idle || file->appends.call_lease != 0);
+    if (!opened_again) {
+      const HeldLease granted = cache_->Lease(file->inode);
+      if (!AttachUnusedLease(*file, granted, *cache_)) unusable = granted;
+      item->lease = file->lease.held();
     }
-    held = file->attached;
   }
-  item->lease = held.number;
-  if (held.kind == LeaseKind::kWrite) return true;
+  if (unusable.number != 0) Release(*file, unusable.number);
+  if (item->lease.kind == LeaseKind::kWrite) return true;
   written_->Forget(file);
-  EndTransition(*file);
+  OpenGate(*file);
   return false;
-}
-
-void LeaseLowering::SealForCommit(CommitItem& item) {
-  const FilePtr& file = item.file;
-  auto commit = file->data->FlushAndSeal([](uint64_t) {});
-  if (commit.ok()) {
-    item.commit = *std::move(commit);
-  } else {
-    // Replicas may be sealed already, so nothing more can be written under this lease: it is given back with
-    // what could be sealed, and the master brings the rest to an end when enough members are there.
-    // Only the seal fails if the file is just being deleted or replaced.
-    if (!file->data->Clean())
-      CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
-                commit.status().ToString());
-    item.commit = file->data->TakeCommit();
-    item.keep = LeaseKind::kNone;
-  }
-  commits_->Complete(file, &item.commit);
-  MutexLock lock(file->mu);
-  file->written = false;
-  file->uncommitted.OnReturning();
 }
 
 void LeaseLowering::FinishLowering(CommitItem& item) {
   const FilePtr& file = item.file;
   if (item.still_open) holds_->CloseLater(file->inode);
-  bool dropped = false;
-  if (item.result.ok() || !WorthAnotherTry(item.result)) {
-    MutexLock lock(file->attach_mu);
-    std::vector<ChunkPlace> layout = file->data->SealedLayout();
-    files_->NoteDetached();
-    file->data->Detach();
-    file->attached = {};
-    if (item.result.ok() && item.keep == LeaseKind::kRead) {
-      cache_->Lower(file->inode, item.lease, std::move(layout));
-    } else {
-      (void)access_times_->DropLease(file->inode, item.lease);  // a file exposes no names
-      // Even after a refused commit, or the master would grant this client the dropped lease again.
-      if (!shutdown_->stopping()) PostRelease(*file, item.lease);
-      dropped = true;
+  if (WorthAnotherTry(item.result)) {
+    commits_->Restore(item);
+    {
+      MutexLock lock(file->mu);
+      file->idle_since_ns = clock_->NowNanos();
     }
-  } else {
-    commits_->Restore(*file, std::move(item.commit));
-    MutexLock lock(file->mu);
-    file->written = true;
-    file->idle_since_ns = clock_->NowNanos();
+    return OpenGate(*file);
   }
+  const bool reads_on = item.result.ok() && item.keep == LeaseKind::kRead;
+  {
+    MutexLock lock(file->mu);
+    if (reads_on) cache_->Lower(file->inode, item.lease.number, file->data->SealedLayout());
+    EndLease(*file, FileLease::Reason::kLowered);
+  }
+  written_->Forget(file);
+  // Even after a refused commit, or the master would grant this client the dropped lease again.
+  if (!reads_on) Release(*file, item.lease.number);
   // The kernel may cache pages of refused writes. Drop them before the gate opens, and again afterwards in
   // case a reader had one locked.
-  if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
-  EndTransition(*file);
-  if (dropped && !shutdown_->stopping()) kernel_->InvalidateInodeBounded(file->inode, file);
-  written_->Forget(file);
+  const bool drop_pages = !reads_on && !shutdown_->stopping();
+  if (drop_pages) kernel_->InvalidateInodeBounded(file->inode, file);
+  OpenGate(*file);
+  if (drop_pages) kernel_->InvalidateInodeBounded(file->inode, file);
 }
 
-void LeaseLowering::PostRelease(OpenFile& file, uint64_t lease) {
+void LeaseLowering::Release(OpenFile& file, uint64_t lease) {
+  (void)access_times_->DropLease(file.inode, lease);  // a file exposes no names
+  if (shutdown_->stopping()) return;
   proto::Request request;
   proto::ReleaseItem* item = request.mutable_release()->add_items();
   item->set_inode(file.inode.value());
@@ -245,7 +185,7 @@ void LeaseLowering::PostRelease(OpenFile& file, uint64_t lease) {
     file.held_at_master |= file.handles > 0;
   }
   const bool told_open = item->still_open();
-  session_->Post(std::move(request), true);  // locks are held here
+  session_->Post(std::move(request), true);  // gates are closed here
   if (told_open) holds_->CloseLater(file.inode);
 }
 

@@ -23,15 +23,6 @@
 
 namespace cairn::client {
 
-// An operation that the end of a lease interrupts is tried again:
-//
-//   for (Attempts attempts; lowering.Again(file, &attempts);)
-struct Attempts {
-  int made = 0;
-  int in_vain = 0;     // under a write lease that nothing can be written under any more
-  uint64_t lease = 0;  // attached before the last one
-};
-
 class LeaseLowering {
  public:
   // One request commits at most `batch_files` files.
@@ -45,18 +36,14 @@ class LeaseLowering {
   void LowerIdle(std::vector<FilePtr> files, LeaseKind keep, bool only_if_idle = true);
   // Drops the buffered writes of a closed file that failed for lack of space.
   void GiveUpRefusedWrites(InodeId inode);
-  // Whether an operation should make another attempt. Gives back a write lease under which it keeps failing.
-  // The range is that of the pages which the kernel has locked for the operation.
-  bool Again(const FilePtr& file, Attempts* attempts, uint64_t offset = 0, uint64_t length = 0);
 
  private:
   // Closes the file's gate for the end of its write lease; false: not now, or there is none.
   bool BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item);
-  void SealForCommit(CommitItem& item);
   // Acts on the master's answer and opens the gate.
   void FinishLowering(CommitItem& item);
   // Releases a lease that this client no longer uses, without waiting.
-  void PostRelease(OpenFile& file, uint64_t lease);
+  void Release(OpenFile& file, uint64_t lease);
 
   Session* const session_;
   LeaseCache* const cache_;

@@ -11,16 +11,9 @@
 
 namespace cairn::client {
 
-LeasePurger::LeasePurger(const Session* session, LeaseCache* cache, WrittenFileSet* written,
-                         OpenFileTable* files, KernelInvalidator* kernel, Scheduler* workers,
-                         ClientRules rules)
-    : session_(session),
-      cache_(cache),
-      written_(written),
-      files_(files),
-      kernel_(kernel),
-      workers_(workers),
-      rules_(rules) {}
+LeasePurger::LeasePurger(const Session* session, LeaseCache* cache, OpenFileTable* files,
+                         KernelInvalidator* kernel, Scheduler* workers, ClientRules rules)
+    : session_(session), cache_(cache), files_(files), kernel_(kernel), workers_(workers), rules_(rules) {}
 
 void LeasePurger::PurgeRejected(const proto::HelloReply& reply, bool restarted, bool lost_tail) {
   const std::unordered_set<uint64_t> rejected(reply.rejected_claims().begin(), reply.rejected_claims().end());
@@ -38,7 +31,10 @@ void LeasePurger::PurgeRejected(const proto::HelloReply& reply, bool restarted, 
 
 void LeasePurger::PurgeAll() {
   auto dropped = cache_->DropExcept(LeaseCache::Keep::kNothing, {});
-  files_->ForEach([this](OpenFile& file) { written_->LoseUncommitted(file, session_->answered_renewal()); });
+  files_->ForEach([this](OpenFile& file) {
+    MutexLock lock(file.mu);
+    LoseUncommitted(file, session_->answered_renewal());
+  });
   CAIRN_LOG(Warning,
             "the session was lost, and {} leases with it; writes that no chunkserver confirmed are lost",
             dropped.size());
@@ -58,17 +54,15 @@ void LeasePurger::LoseRevokedAttributes(const proto::HelloReply& reply) {
   const std::unordered_set<uint64_t> revoked(reply.revoked_writes().begin(), reply.revoked_writes().end());
   files_->ForEach([&](OpenFile& file) {
     if (cache_->Lease(file.inode).kind == LeaseKind::kWrite) return;
-    if (!reply.revoked_more() && !revoked.contains(file.inode.value())) {
-      MutexLock lock(file.mu);
-      if (file.uncommitted.returned()) return;  // that has arrived, or is sent again
-    }
-    written_->LoseUncommitted(file, session_->answered_renewal());
+    MutexLock lock(file.mu);
+    const bool kept = !reply.revoked_more() && !revoked.contains(file.inode.value());
+    if (kept && file.uncommitted.returned()) return;  // that has arrived, or is sent again
+    LoseUncommitted(file, session_->answered_renewal());
   });
 }
 
-// A lease that was granted since has another tenure.
 bool LeasePurger::AttachedToLostLease(const OpenFile& file) const {
-  return file.attached.kind != LeaseKind::kNone && cache_->Lease(file.inode).tenure != file.attached.tenure;
+  return file.lease.OutdatedBy(cache_->Lease(file.inode)) == FileLease::Reason::kLost;
 }
 
 void LeasePurger::DropLost(std::vector<Exposure> exposures) {
@@ -86,20 +80,12 @@ void LeasePurger::DropLost(std::vector<Exposure> exposures) {
   for (const FilePtr& file : files) {
     {
       // Files that kept their lease may be busy for long.
-      MutexLock lock(file->attach_mu);
+      MutexLock lock(file->mu);
       if (!AttachedToLostLease(*file) && !lost.contains(file->inode)) continue;
     }
-    BeginTransition(*file, false, [] {});
-    {
-      MutexLock lock(file->attach_mu);
-      if (AttachedToLostLease(*file)) {
-        if (!file->data->Clean()) written_->NoteBytesLost(*file);
-        file->data->Detach();
-        file->attached = {};
-        LoseHeld(*file);
-      }
-    }
-    EndTransition(*file);
+    CloseGate(*file, Patience::kUnlimited);
+    if (MutexLock lock(file->mu); AttachedToLostLease(*file)) EndLease(*file, FileLease::Reason::kLost);
+    OpenGate(*file);
   }
   std::unordered_set<InodeId> open;
   for (const FilePtr& file : files) open.insert(file->inode);

@@ -11,15 +11,14 @@
 #include "client/files/client_rules.h"
 #include "client/files/kernel_invalidator.h"
 #include "client/files/open_file_table.h"
-#include "client/files/written_file_set.h"
 #include "client/io/scheduler.h"
 
 namespace cairn::client {
 
 class LeasePurger {
  public:
-  LeasePurger(const Session* session, LeaseCache* cache, WrittenFileSet* written, OpenFileTable* files,
-              KernelInvalidator* kernel, Scheduler* workers, ClientRules rules);
+  LeasePurger(const Session* session, LeaseCache* cache, OpenFileTable* files, KernelInvalidator* kernel,
+              Scheduler* workers, ClientRules rules);
 
   // The session was resumed, perhaps without some leases (see SessionObserver::OnResumed).
   void PurgeRejected(const proto::HelloReply& reply, bool restarted, bool lost_tail);
@@ -32,12 +31,11 @@ class LeasePurger {
 
  private:
   void LoseRevokedAttributes(const proto::HelloReply& reply);
-  bool AttachedToLostLease(const OpenFile& file) const CAIRN_REQUIRES(file.attach_mu);
+  bool AttachedToLostLease(const OpenFile& file) const CAIRN_REQUIRES(file.mu);
   void DropLost(std::vector<Exposure> exposures);
 
   const Session* const session_;
   LeaseCache* const cache_;
-  WrittenFileSet* const written_;
   OpenFileTable* const files_;
   KernelInvalidator* const kernel_;
   Scheduler* const workers_;

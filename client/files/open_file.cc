@@ -12,135 +12,165 @@ using std::chrono::steady_clock;
 
 constexpr auto kPoll = milliseconds(50);
 // For the answer to a recall, which waits for the kernel with a bound of its own (KernelInvalidator).
-constexpr auto kReturnWait = std::chrono::seconds(3);  // the kernel may have to drop pages first
+constexpr auto kReturnWait = std::chrono::seconds(3);
 
-Status WaitGate(OpenFile& file, Deadline deadline) CAIRN_REQUIRES(file.mu) {
-  if (!file.transition) return Status::Ok();
-  const auto began = steady_clock::now();
-  WaitLimit limit(deadline, began);
-  while (file.transition) {
-    AboutToWait(Awaited::kLease);
-    file.changed.WaitFor(file.mu, kPoll);
-    if (!file.transition) break;
-    if (ThreadInterrupted())
-      return Status(StatusCode::kInterrupted, "interrupted while a lease is given back");
-    limit.NoteProgress(file.flush_advanced);
-    if (limit.Expired()) {
-      ChargeFailedWait(std::chrono::ceil<milliseconds>(deadline - began).count());
-      return Status(StatusCode::kTimeout,
-                    "inode " + ToString(file.inode) + ": its lease is still being given back");
-    }
-  }
-  return Status::Ok();
+// False: the caller was interrupted.
+bool WaitForChange(OpenFile& file) CAIRN_REQUIRES(file.mu) {
+  AboutToWait(Awaited::kLease);
+  file.changed.WaitFor(file.mu, kPoll);
+  return !ThreadInterrupted();
 }
 
-void WaitOrReport(OpenFile& file, const std::function<void()>& waiting) CAIRN_REQUIRES(file.mu) {
-  AboutToWait();
-  if (file.changed.WaitFor(file.mu, std::chrono::seconds(1))) return;
-  file.mu.unlock();
-  waiting();
-  file.mu.lock();
+Status InterruptedAtGate() { return {StatusCode::kInterrupted, "interrupted while a lease is given back"}; }
+
+void AddLoss(OpenFile& file, Status status, Lost what) CAIRN_REQUIRES(file.mu) {
+  FileFailures& failures = file.failures;
+  failures.latest = status;
+  failures.loss_number = ++failures.number;
+  failures.loss = {std::max(file.shared.clock->NowNanos(), failures.loss.at_ns + 1), std::move(status)};
+  // As on Linux, an error that was seen is not repeated to later opens.
+  const bool told = failures.sure_handles > 0 || (what == Lost::kBytes && failures.seen);
+  if (!told) file.shared.untold.Add(file.inode, what);
 }
 
 }  // namespace
 
 Result<FileUse> EnterGate(const FilePtr& file, Deadline deadline) {
-  {
-    MutexLock lock(file->mu);
-    CAIRN_RETURN_IF_ERROR(WaitGate(*file, deadline));
-    ++file->users;
-    ++file->entered;
+  MutexLock lock(file->mu);
+  if (file->lease.TryEnter()) return FileUse(file.get(), file->lease.held());
+  const auto began = steady_clock::now();
+  for (WaitLimit limit(deadline, began);;) {
+    const bool interrupted = !WaitForChange(*file);
+    if (file->lease.TryEnter()) return FileUse(file.get(), file->lease.held());
+    if (interrupted) return InterruptedAtGate();
+    limit.NoteProgress(file->flush_advanced);
+    if (!limit.Expired()) continue;
+    ChargeFailedWait(std::chrono::ceil<milliseconds>(deadline - began).count());
+    return Status(StatusCode::kTimeout,
+                  "inode " + ToString(file->inode) + ": its lease is still being given back");
   }
-  return FileUse(file);
 }
 
 Result<FileUse> EnterIfWriting(const FilePtr& file, Deadline deadline) {
   CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterGate(file, deadline));
-  {
-    MutexLock lock(file->attach_mu);
-    if (file->attached.kind == LeaseKind::kWrite) return use;
+  return use.lease().kind == LeaseKind::kWrite ? std::move(use) : FileUse();
+}
+
+Status AwaitAttachable(OpenFile& file, ByteRange locked) {
+  if (file.lease.may_attach()) return Status::Ok();
+  file.awaited.push_back(locked);
+  while (!file.lease.may_attach() && WaitForChange(file)) {
   }
-  return FileUse();
+  file.awaited.erase(std::ranges::find(file.awaited, locked));
+  return file.lease.may_attach() ? Status::Ok() : InterruptedAtGate();
 }
 
-bool BeginTransition(OpenFile& file, bool only_if_idle, const std::function<void()>& waiting) {
+bool CloseGate(OpenFile& file, Patience patience, const std::function<void()>& waiting) {
   MutexLock lock(file.mu);
-  if (only_if_idle && (file.transition || file.users > 0)) return false;
-  while (file.transition) WaitOrReport(file, waiting);
-  file.transition = true;
-  while (file.users > 0) WaitOrReport(file, waiting);
-  return true;
-}
-
-bool BeginTransitionInterruptibly(OpenFile& file) {
-  MutexLock lock(file.mu);
-  if (!WaitGate(file, Deadline::max()).ok()) return false;
-  file.transition = true;
-  while (file.users > 0) {
-    AboutToWait();
-    file.changed.WaitFor(file.mu, kPoll);
-    if (!ThreadInterrupted()) continue;
-    file.transition = false;
+  const auto wait = [&]() CAIRN_REQUIRES(file.mu) {
+    if (patience == Patience::kNone) return false;
+    if (!WaitForChange(file) && patience == Patience::kUntilInterrupted) return false;
+    if (!waiting) return true;
+    file.mu.unlock();
+    waiting();
+    file.mu.lock();
+    return true;
+  };
+  while (!file.lease.TryDrain()) {
+    if (!wait()) return false;
+  }
+  while (!file.lease.TryClose()) {
+    if (wait()) continue;
+    file.lease.Reopen();
     file.changed.NotifyAll();
     return false;
   }
   return true;
 }
 
-void EndTransition(OpenFile& file) {
-  {
-    MutexLock lock(file.attach_mu);
-    file.taking_lease = false;
-    file.lease_taken.NotifyAll();
-  }
+void OpenGate(OpenFile& file) {
   MutexLock lock(file.mu);
-  file.transition = false;
+  file.lease.Reopen();
+  file.changed.NotifyAll();
+}
+
+void AttachLease(OpenFile& file, const NodeView& view, LeaseCache& cache) {
+  const HeldLease& granted = view.lease;
+  const auto outdated = file.lease.OutdatedBy(granted);
+  const uint64_t size =
+      std::max(view.attr.size, outdated == FileLease::Reason::kRenewed ? file.data->Size() : 0);
+  const bool continuous = file.lease.held().tenure == granted.tenure;
+  if (outdated) EndLease(file, *outdated);
+  if (const uint64_t bytes = view.attr.chunk_bytes;
+      !continuous && bytes != 0 && file.chunk_bytes.exchange(bytes) != bytes)
+    file.data->SetChunkBytes(bytes);
+  std::vector<ChunkPlace> known = cache.Layout(file.inode, granted.number);
+  if (granted.kind == LeaseKind::kWrite) {
+    file.data->AttachWrite(Epoch(granted.number), size, std::move(known));
+    if (file.uncommitted.returned()) file.uncommitted = {};  // the master had them before this grant
+  } else {
+    file.data->AttachRead(size, std::move(known));
+  }
+  file.lease.Attach(granted);
+  file.access_noted_until_ns.store(0, std::memory_order_relaxed);
+}
+
+bool AttachUnusedLease(OpenFile& file, const HeldLease& granted, LeaseCache& cache) {
+  if (granted.kind != LeaseKind::kWrite || granted == file.lease.held()) return true;
+  const auto view = cache.Peek(file.inode);
+  if (!view || view->lease != granted) return false;
+  AttachLease(file, *view, cache);
+  return true;
+}
+
+void EndLease(OpenFile& file, FileLease::Reason reason) {
+  using Reason = FileLease::Reason;
+  if (reason == Reason::kRemoved) {
+    file.data->Discard();
+    file.uncommitted = {};
+  }
+  if (reason == Reason::kLost && !file.uncommitted.returned()) LoseUncommitted(file, 0);
+  if (reason != Reason::kRenewed) file.held.reset();
+  if (reason == Reason::kRecalled) file.synced_tenure = 0;  // the master has yet to sync the answer
+  ++file.shared.lease_ends;
+  if (file.lease.held().kind != LeaseKind::kNone) file.data->Detach();
+  CountFailures(file);
+  file.lease.End(reason);
   file.changed.NotifyAll();
 }
 
 void AwaitReturned(OpenFile& file) {
   MutexLock lock(file.mu);
-  if (file.returning) AboutToWait();
-  WaitWhileReturning(file, kReturnWait);
-}
-
-void WaitWhileReturning(OpenFile& file, std::chrono::nanoseconds limit) {
-  if (!file.returning) return;
-  const Deadline deadline = steady_clock::now() + limit;
-  while (file.returning) {
-    if (!file.changed.WaitFor(file.mu, deadline - steady_clock::now())) return;
+  if (!file.lease.returning()) return;
+  AboutToWait();
+  const Deadline deadline = steady_clock::now() + kReturnWait;
+  while (file.lease.returning() && file.changed.WaitFor(file.mu, deadline - steady_clock::now())) {
   }
 }
 
-bool LoseUncommitted(OpenFile& file, uint64_t answered_renewal) {
-  if (!std::exchange(file.uncommitted, {}).AtRisk(answered_renewal)) return false;
-  CAIRN_LOG(Error, "{}", AttributesLost(file.inode).message());
-  ++file.attribute_losses;
-  return true;
+void CountFailures(OpenFile& file) {
+  const WriteError error = file.data->LastWriteError();
+  const WriteError before = std::exchange(file.failures.of_data, error);
+  if (error.losses != before.losses) return AddLoss(file, error.status, Lost::kBytes);
+  if (error.number == before.number) return;
+  ++file.failures.number;
+  file.failures.latest = error.status;
 }
 
-Status AttributesLost(InodeId inode) {
-  return {StatusCode::kIoError, "inode " + ToString(inode) +
-                                    ": its write lease was lost before the master confirmed a change of its "
-                                    "size, mode or times; set them again"};
+void LoseUncommitted(OpenFile& file, uint64_t answered_renewal) {
+  if (!std::exchange(file.uncommitted, {}).AtRisk(answered_renewal)) return;
+  Status lost(StatusCode::kIoError,
+              "inode " + ToString(file.inode) +
+                  ": its write lease was lost before the master confirmed a change of its "
+                  "size, mode or times; set them again");
+  CAIRN_LOG(Error, "{}", lost.message());
+  AddLoss(file, std::move(lost), Lost::kMetadata);
 }
 
 void NoteResized(OpenFile& file, uint64_t before, uint64_t after) {
   MutexLock lock(file.mu);
   file.uncommitted.OnResized(before, after);
   file.appends.least_kernel_size = std::min(file.appends.least_kernel_size, after);
-}
-
-void DropHeld(OpenFile& file) {
-  MutexLock lock(file.mu);
-  file.held.reset();
-  file.uncommitted = {};
-}
-
-void LoseHeld(OpenFile& file) {
-  MutexLock lock(file.mu);
-  file.held.reset();
-  if (!file.uncommitted.returned()) LoseUncommitted(file, 0);
 }
 
 }  // namespace cairn::client

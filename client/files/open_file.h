@@ -1,17 +1,17 @@
 // A regular file that is open here, or whose buffered writes the master has not been told about yet: its
 // data, and the gate between operations and the end of the lease.
 //
-// An operation enters (users + 1), works under the lease, and leaves. A recall, the lowering of an idle
-// lease, an eviction and the loss of the session are transitions: one at a time per file, each closes the
-// gate (new operations wait in front of it, not inside), waits until nobody is inside, changes data and
-// lease, and opens the gate again. An operation that has to ask the master for the lease waits *outside*,
-// because the master may be waiting for a transition of this very file; when the reply grants the lease, the
-// session's reader enters on the operation's behalf, before it handles a recall that may follow.
+// An operation enters, works under the lease, and leaves. Whatever ends the lease closes the gate (new
+// operations wait in front of it, not inside), calls EndLease, and opens the gate again. FileLease has the
+// rules; the functions here add the waiting, and keep the data in step with it. An operation that has to ask
+// the master for the lease waits *outside*, because the master may be waiting for the end of this very file's
+// lease; when the reply grants the lease, the session's reader enters on the operation's behalf, before it
+// handles a recall that may follow.
 //
-// Locks: mu is held for moments only (the session's reader takes it); attach_mu while data is attached or
-// detached; order_mu by appends, truncations and commits, so that sizes told to the master are in order;
-// write_mu shared by writes, alone by what must not have a write beside it. order_mu before write_mu before
-// attach_mu before mu. Thread-safety: members as marked.
+// Locks: mu is never held while waiting for a server (the session's reader takes it); order_mu by appends,
+// truncations and commits, so that sizes told to the master are in order; write_mu shared by writes, alone by
+// what must not have a write beside it. order_mu before write_mu before mu before the locks of the data and
+// the cache. Thread-safety: members as marked.
 #pragma once
 
 #include <algorithm>
@@ -29,7 +29,9 @@
 #include "client/data/file_data.h"
 #include "client/files/append_state.h"
 #include "client/files/credit_account.h"
+#include "client/files/file_lease.h"
 #include "client/files/uncommitted_attributes.h"
+#include "client/files/untold_losses.h"
 #include "client/files/write_turn.h"
 #include "client/interrupt.h"
 #include "client/session/convert.h"
@@ -54,10 +56,33 @@ inline bool IsOver(const Status& status) {
          status.code() == StatusCode::kNotFound || status.code() == StatusCode::kCancelled;
 }
 
-struct OpenFile {
-  OpenFile(InodeId id, uint64_t bytes, std::unique_ptr<FileData> file_data)
-      : inode(id), chunk_bytes(bytes), data(std::move(file_data)) {}
+using ByteRange = std::pair<uint64_t, uint64_t>;  // [begin, end)
 
+// What the files of one client share.
+struct SharedByFiles {
+  const Clock* const clock;
+  UntoldLosses untold;
+  // Raised when a lease ends, and again when its recall is answered. Attributes that were requested before a
+  // change of this count may lack writes of this client.
+  std::atomic<uint64_t> lease_ends{0};
+};
+
+// What went wrong with a file's changes after their calls had returned. HandleTable reports it.
+struct FileFailures {
+  uint64_t number = 0;  // so far
+  Status latest;
+  uint64_t loss_number = 0;  // of the latest failure that lost something
+  DataLoss loss;
+  WriteError of_data;    // as last counted
+  bool seen = false;     // by some program, since the last accepted write
+  int sure_handles = 0;  // whose Close is certain to tell a program
+};
+
+struct OpenFile {
+  OpenFile(SharedByFiles& all, InodeId id, uint64_t bytes, std::unique_ptr<FileData> file_data)
+      : shared(all), inode(id), chunk_bytes(bytes), data(std::move(file_data)) {}
+
+  SharedByFiles& shared;
   const InodeId inode;
   std::atomic<uint64_t> chunk_bytes;  // a clone or a restore may change it between two leases
   const std::unique_ptr<FileData> data;
@@ -70,15 +95,9 @@ struct OpenFile {
   // Invalidations that wait for a locked page. Calls must not wait for a bandwidth limit meanwhile.
   std::atomic<int> blocked_invalidations{0};
 
-  Mutex attach_mu;
-  HeldLease attached CAIRN_GUARDED_BY(attach_mu);  // what data was attached with
-  bool taking_lease CAIRN_GUARDED_BY(attach_mu) = false;  // it is being given back: nobody attaches until the transition ends
-  CondVar lease_taken;
-
   Mutex mu;
   CondVar changed;
-  int users CAIRN_GUARDED_BY(mu) = 0;  // operations inside
-  uint64_t entered CAIRN_GUARDED_BY(mu) = 0;  // operations that ever entered
+  FileLease lease CAIRN_GUARDED_BY(mu);
   // For those who write in bursts, on the steady clock: when the lease was granted, and when the last operation left.
   std::chrono::steady_clock::time_point granted CAIRN_GUARDED_BY(mu){};
   std::chrono::steady_clock::time_point left CAIRN_GUARDED_BY(mu){};
@@ -90,12 +109,8 @@ struct OpenFile {
   int64_t read_granted_ns CAIRN_GUARDED_BY(mu) = kNever;  // the last read lease, on the client's clock
   uint64_t last_write CAIRN_GUARDED_BY(mu) = 0;  // offset
   int64_t last_write_ns CAIRN_GUARDED_BY(mu) = kNever;
-  int acquiring CAIRN_GUARDED_BY(mu) = 0;  // operations that wait for the master to grant the lease
-  std::vector<std::pair<uint64_t, uint64_t>> awaited CAIRN_GUARDED_BY(mu);  // bytes that they read or write, [begin, end)
-  bool transition CAIRN_GUARDED_BY(mu) = false;  // the gate is closed
+  std::vector<ByteRange> awaited CAIRN_GUARDED_BY(mu);  // one for each operation that waits for the lease
   int handles CAIRN_GUARDED_BY(mu) = 0;
-  // A write lease was taken from the data, and the master was not told yet what was written under it.
-  bool returning CAIRN_GUARDED_BY(mu) = false;
   bool orphan CAIRN_GUARDED_BY(mu) = false;  // its last name is gone; CloseOrphans at the last close
   bool held_at_master CAIRN_GUARDED_BY(mu) = false;  // the master was told that it is open here
   bool written CAIRN_GUARDED_BY(mu) = false;  // since the last commit that the master answered
@@ -119,9 +134,8 @@ struct OpenFile {
   // Attributes that were set here, and the master was not told about yet (ops/attribute_writer.h).
   std::optional<HeldAttributes> held CAIRN_GUARDED_BY(mu);
   UncommittedAttributes uncommitted CAIRN_GUARDED_BY(mu);
-  std::atomic<uint64_t> attribute_losses{0};  // how often those were lost; each handle is told once
-  std::atomic<uint64_t> master_losses{0};  // of commands, while it had unsynced data; likewise, by a sync
-  std::atomic<bool> write_failure_told{false};  // to some handle, since the last accepted write
+  FileFailures failures CAIRN_GUARDED_BY(mu);
+  std::atomic<uint64_t> master_losses{0};  // of commands, while it had unsynced changes; a sync tells each handle once
   std::atomic<bool> emptied{false};  // its content was truncated away, and no close has started a sync since
   // When the flush for a recall last made progress, which extends the waits at the gate.
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
@@ -134,14 +148,12 @@ using FilePtr = std::shared_ptr<OpenFile>;
 // An operation that waits for the lease, and with it whoever needs the pages that it keeps locked in the kernel.
 class Acquiring {
  public:
-  Acquiring(OpenFile& file, uint64_t offset, uint64_t length) : file_(file), range_(offset, offset + length) {
+  Acquiring(OpenFile& file, ByteRange locked) : file_(file), range_(std::move(locked)) {
     MutexLock lock(file_.mu);
-    ++file_.acquiring;
     file_.awaited.push_back(range_);
   }
   ~Acquiring() {
     MutexLock lock(file_.mu);
-    --file_.acquiring;
     file_.awaited.erase(std::find(file_.awaited.begin(), file_.awaited.end(), range_));
   }
   Acquiring(const Acquiring&) = delete;
@@ -149,13 +161,13 @@ class Acquiring {
 
  private:
   OpenFile& file_;
-  const std::pair<uint64_t, uint64_t> range_;
+  const ByteRange range_;
 };
 
 // The lease that the file's data is attached with.
 inline HeldLease Attached(OpenFile& file) {
-  MutexLock lock(file.attach_mu);
-  return file.attached;
+  MutexLock lock(file.mu);
+  return file.lease.held();
 }
 
 // An open handle.
@@ -170,67 +182,67 @@ struct OpenHandle {
   HandleAppendState appends;  // guarded by file->mu
   // A lock held through this handle was lost: what its owner believes to be alone with may be somebody else's.
   std::atomic<bool> lock_lost{false};
-  Mutex mu;
-  uint64_t errors_seen = 0;  // guarded by mu once the handle is in its table; WriteError::number
-  uint64_t attribute_losses_seen = 0;  // likewise
+  // Guarded by file->mu. FileFailures::number at the open, at the last report, and when a program saw one.
+  uint64_t failures_before = 0;
+  uint64_t failures_taken = 0;
+  uint64_t failures_seen = 0;
+  DataLoss own_loss;  // that the file does not count: from before a handover, or the master's
+  bool own_loss_taken = true;
   std::atomic<uint64_t> master_losses_seen{0};
-  Status inherited_error;              // likewise; not reported before a handover
 };
 using HandlePtr = std::shared_ptr<OpenHandle>;
 
-// An operation inside the gate.
+// An operation inside the gate. Its file must stay pinned.
 class FileUse {
  public:
   FileUse() = default;
-  explicit FileUse(std::shared_ptr<OpenFile> file) : file_(std::move(file)) {}
-  FileUse(FileUse&& other) noexcept = default;
-  FileUse& operator=(FileUse&& other) noexcept {
-    Leave();
-    file_ = std::move(other.file_);
-    return *this;
+  // Takes over an entry that FileLease has counted.
+  explicit FileUse(OpenFile* file, HeldLease lease = {}) : file_(file), lease_(lease) {}
+  FileUse(FileUse&& other) noexcept : file_(std::exchange(other.file_, nullptr)), lease_(other.lease_) {}
+  ~FileUse() {
+    if (file_ == nullptr) return;
+    MutexLock lock(file_->mu);
+    file_->lease.Leave();
+    file_->left = std::chrono::steady_clock::now();
+    file_->changed.NotifyAll();
   }
-  ~FileUse() { Leave(); }
   explicit operator bool() const { return file_ != nullptr; }
-  void Leave() {
-    if (!file_) return;
-    {
-      MutexLock lock(file_->mu);
-      --file_->users;
-      file_->left = std::chrono::steady_clock::now();
-      file_->changed.NotifyAll();
-    }
-    file_.reset();
-  }
+  // At the entry. If it is lost, another operation may attach the next one meanwhile.
+  const HeldLease& lease() const { return lease_; }
+  void set_lease(const HeldLease& lease) { lease_ = lease; }
 
  private:
-  std::shared_ptr<OpenFile> file_;
+  OpenFile* file_ = nullptr;
+  HeldLease lease_;
 };
 
-// Enters whatever lease is held; waits for transitions. Never asks the master (LeaseGate does).
+// Enters whatever lease is held; waits while one ends. Never asks the master (LeaseGate does).
 Result<FileUse> EnterGate(const FilePtr& file, Deadline deadline);
 // The same if data is attached under a write lease; empty otherwise.
 Result<FileUse> EnterIfWriting(const FilePtr& file, Deadline deadline);
+// For an operation that has entered. `locked`: the kernel's pages that it holds. Fails with kInterrupted.
+Status AwaitAttachable(OpenFile& file, ByteRange locked) CAIRN_REQUIRES(file.mu);
 
-// Closes the gate and waits until nobody is inside; false: `only_if_idle` and somebody is. `waiting` is
-// called every second.
-bool BeginTransition(OpenFile& file, bool only_if_idle, const std::function<void()>& waiting);
-// The same for an application's call; false: it was interrupted.
-bool BeginTransitionInterruptibly(OpenFile& file);
-void EndTransition(OpenFile& file);
+// Closes the gate and waits until nobody is inside; false if it gives up. `waiting` is called meanwhile.
+enum class Patience : uint8_t { kNone, kUntilInterrupted, kUnlimited };
+bool CloseGate(OpenFile& file, Patience patience, const std::function<void()>& waiting = nullptr);
+void OpenGate(OpenFile& file);
 
-// While a lease was taken from the file's data, and the master was not told of that yet, what is asked of it
-// would overtake the answer. Waits a few seconds at most.
+// Nothing else attaches or detaches a file's data. AttachLease first ends a lease that `view` outdates.
+void AttachLease(OpenFile& file, const NodeView& view, LeaseCache& cache) CAIRN_REQUIRES(file.mu);
+void EndLease(OpenFile& file, FileLease::Reason reason) CAIRN_REQUIRES(file.mu);
+// Before an end: attaches a write lease that no operation has used, so that the chunk announced with it is
+// given back as never begun. False: the grant of a repeated request brought no size, and the master recovers
+// that chunk.
+bool AttachUnusedLease(OpenFile& file, const HeldLease& granted, LeaseCache& cache) CAIRN_REQUIRES(file.mu);
+
+// A request would overtake the answer to a recall that is not sent yet. Waits a few seconds at most.
 void AwaitReturned(OpenFile& file);
-void WaitWhileReturning(OpenFile& file, std::chrono::nanoseconds limit) CAIRN_REQUIRES(file.mu);
 
-// Counts a loss if uncommitted attributes are at risk; false if none are.
-bool LoseUncommitted(OpenFile& file, uint64_t answered_renewal) CAIRN_REQUIRES(file.mu);
-// What the next fsync or close answers then.
-Status AttributesLost(InodeId inode);
+// Brings OpenFile::failures up to date with the data.
+void CountFailures(OpenFile& file) CAIRN_REQUIRES(file.mu);
+// Counts a loss if uncommitted attributes are at risk.
+void LoseUncommitted(OpenFile& file, uint64_t answered_renewal) CAIRN_REQUIRES(file.mu);
 void NoteResized(OpenFile& file, uint64_t before, uint64_t after);
-
-// These forget the held attributes.
-void DropHeld(OpenFile& file);  // the inode is gone
-void LoseHeld(OpenFile& file);  // the lease is
 
 }  // namespace cairn::client

@@ -17,7 +17,7 @@ FilePtr OpenFileTable::Open(InodeId inode, uint64_t chunk_bytes) {
   Entry& entry = by_inode_[inode];
   FilePtr file = entry.pin.lock();
   if (!file) {
-    file = FilePtr(new OpenFile(inode, chunk_bytes, make_file_data_(inode, chunk_bytes)),
+    file = FilePtr(new OpenFile(shared_, inode, chunk_bytes, make_file_data_(inode, chunk_bytes)),
                    [this](OpenFile* unpinned) { Drop(unpinned); });
     entry = {file.get(), file};
   }
@@ -30,7 +30,7 @@ OpenFileTable::Released OpenFileTable::Release(OpenFile& file) {
   MutexLock lock(mu_);
   MutexLock file_lock(file.mu);
   if (--file.handles > 0) return {};
-  file.idle_since_ns = clock_->NowNanos();
+  file.idle_since_ns = shared_.clock->NowNanos();
   return {.last = true,
           .held_at_master = std::exchange(file.held_at_master, false),
           .orphan = std::exchange(file.orphan, false) ? BeginLeaving({file.inode}) : Leaving()};

@@ -11,7 +11,6 @@
 // Thread-safety: any thread; mu_ comes before OpenFile::mu.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -57,7 +56,7 @@ class OpenFileTable {
     Leaving orphan;               // set if the file has no name any more
   };
 
-  explicit OpenFileTable(const Clock* clock) : clock_(clock) {}
+  explicit OpenFileTable(const Clock* clock) : shared_{.clock = clock} {}
   // Call once, before the first Open: the data path can be built only after the session began.
   void SetDataFactory(DataFactory factory) { make_file_data_ = std::move(factory); }
 
@@ -92,10 +91,8 @@ class OpenFileTable {
   // Fails with kInterrupted or kTimeout.
   Status AwaitNotLeaving(InodeId inode, Deadline deadline);
 
-  // Raised when a write lease is taken from its file's data, and when the master was told of that. Attributes
-  // that were requested before a change of this count may lack writes of this client.
-  uint64_t detach_count() const { return detach_count_.load(); }
-  void NoteDetached() { ++detach_count_; }
+  uint64_t lease_ends() const { return shared_.lease_ends.load(); }
+  UntoldLosses& untold() { return shared_.untold; }
 
  private:
   struct Entry {
@@ -109,9 +106,8 @@ class OpenFileTable {
   Leaving BeginLeaving(std::vector<InodeId> inodes) CAIRN_REQUIRES(mu_);
   void EndLeaving(const std::vector<InodeId>& inodes) CAIRN_EXCLUDES(mu_);
 
-  const Clock* const clock_;
+  SharedByFiles shared_;
   DataFactory make_file_data_;
-  std::atomic<uint64_t> detach_count_{0};
 
   mutable Mutex mu_;
   CondVar left_;

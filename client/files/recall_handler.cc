@@ -6,7 +6,6 @@
 
 #include "client/files/append_hold.h"
 #include "client/session/convert.h"
-#include "common/log.h"
 
 namespace cairn::client {
 namespace {
@@ -15,7 +14,6 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr int kInvalidatePasses = 3;
-constexpr auto kReturningWait = milliseconds(2'000);  // another recall may wait this long for the kernel
 constexpr size_t kAnswersKept = 4'096;
 constexpr int64_t kProgressMs = 1'000;
 constexpr size_t kRecallFlushThreads = 64;
@@ -82,6 +80,10 @@ bool RecallHandler::BeginRecall(const proto::RecallItem& item) {
 }
 
 uint64_t RecallHandler::FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) {
+  answer.set_inode(item.inode());
+  answer.set_number(item.number());
+  answer.set_done(true);
+  answer.set_in_use(item.asks_for_use() && kernel_->InUse(InodeId(item.inode())));
   {
     MutexLock lock(mu_);
     running_recalls_.erase({item.inode(), item.number(), item.keep()});
@@ -105,15 +107,10 @@ uint64_t RecallHandler::FinishRecall(const proto::RecallItem& item, proto::Recal
 
 void RecallHandler::HandleRecall(const proto::RecallItem& item) {
   const InodeId inode(item.inode());
+  if (const FilePtr file = files_->Find(inode)) return ReturnLease(file, item);
   proto::RecallReply answer;
-  answer.set_inode(item.inode());
-  answer.set_number(item.number());
   answer.set_keep(proto::LEASE_NONE);
-  const FilePtr file = files_->Find(inode);
-  std::shared_ptr<const void> until_answered;
-  if (file) {
-    until_answered = ReturnLease(file, item, &answer);
-  } else if (MayReadOn(item) && cache_->Lease(inode).kind == LeaseKind::kRead) {
+  if (MayReadOn(item) && cache_->Lease(inode).kind == LeaseKind::kRead) {
     cache_->Lower(inode, item.number());  // it is lowered already
     answer.set_keep(proto::LEASE_READ);
   } else {
@@ -121,24 +118,7 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
     const auto reason = item.for_room() ? LeaseEvictor::Reason::kRoom : LeaseEvictor::Reason::kConflict;
     kernel_->InvalidateExposure(evictor_->Drop(inode, item.number(), reason));
   }
-  answer.set_done(true);
-  answer.set_in_use(item.asks_for_use() && kernel_->InUse(inode));
-  const bool commits = answer.has_commit();
-  // The master records the hold of a commit even if a read lease stays.
-  const bool told_open = answer.still_open() && (commits || answer.keep() == proto::LEASE_NONE);
-  const uint64_t renewal = FinishRecall(item, std::move(answer));
-  if (!file) return;
-  bool closed_since = false;
-  {
-    MutexLock lock(file->mu);
-    if (commits) file->uncommitted.OnReturnSent(renewal);
-    closed_since = told_open && file->handles == 0;
-    // Not an orphan: the name that is being removed may stay after all.
-    file->held_at_master |= told_open && !closed_since;
-    if (std::exchange(file->returning, false)) files_->NoteDetached();
-    file->changed.NotifyAll();
-  }
-  if (closed_since) holds_->CloseLater(inode);
+  FinishRecall(item, std::move(answer));
 }
 
 // The grant of the lease that is meant may still be on its way. What is cached is of an older one then, and
@@ -163,7 +143,7 @@ void RecallHandler::LetBurstGoOn(OpenFile& file, milliseconds allowed_turn) {
         gap = WriteTurn::kLongestPause;
       }
       const auto now = steady_clock::now();
-      pause = std::min(file.users > 0 ? gap : file.left + gap - now, file.granted + length - now);
+      pause = std::min(file.lease.users() > 0 ? gap : file.left + gap - now, file.granted + length - now);
     }
     if (pause <= steady_clock::duration::zero()) return;
     std::this_thread::sleep_for(std::min<steady_clock::duration>(pause, milliseconds(10)));
@@ -194,10 +174,8 @@ std::function<void(uint64_t)> RecallHandler::ProgressReporter(OpenFile& file, co
   };
 }
 
-std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, const proto::RecallItem& item,
-                                                       proto::RecallReply* answer) {
-  std::shared_ptr<const void> until_answered;
-  bool keep_read = MayReadOn(item);
+void RecallHandler::ReturnLease(const FilePtr& file, const proto::RecallItem& item) {
+  const bool may_read_on = MayReadOn(item);
   const std::function<void(uint64_t)> progress = ProgressReporter(*file, item);
   file->data->Expedite();
   const bool hands_over = !item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite;
@@ -205,76 +183,81 @@ std::shared_ptr<const void> RecallHandler::ReturnLease(const FilePtr& file, cons
   const auto turn_ended = steady_clock::now();
   const uint64_t dirty_bytes = file->data->DirtyBytes();
   file->data->ExpediteReads(true);
-  const uint64_t entered_before = keep_read ? 0 : DropPagesUnderLease(file);
-  BeginTransitionBetweenAppends(*file, item.number(), [&] { progress(file->data->DirtyBytes()); });
+  const uint64_t entered_before = may_read_on ? 0 : DropPagesUnderLease(file);
+  CloseGateBetweenAppends(*file, item.number(), [&] { progress(file->data->DirtyBytes()); });
   file->data->ExpediteReads(false);
-  {
-    // Another recall of the same lease has taken what was written, and has not told the master yet. An answer
-    // without it would end the lease.
-    MutexLock lock(file->mu);
-    WaitWhileReturning(*file, kReturningWait);
+  const CommitItem last = LastCommit(file, item, progress);  // lives until its mode is on its way
+  const bool commits = last.lease.kind == LeaseKind::kWrite;
+  const bool reads_on = may_read_on && last.keep == LeaseKind::kRead;
+  proto::RecallReply answer;
+  answer.set_still_open(last.still_open);
+  answer.set_keep(reads_on ? proto::LEASE_READ : proto::LEASE_NONE);
+  if (commits) {
+    proto::InodeCommit* out = answer.mutable_commit();
+    out->set_inode(item.inode());
+    out->set_lease(last.lease.number);
+    FillCommit(last.commit, out);
+    out->set_keep(answer.keep());
+    out->set_still_open(last.still_open);
   }
   bool late = false;
-  bool still_open = false;
+  bool superseded = false;  // by a lease that this recall does not mean
   {
     MutexLock lock(file->mu);
-    late = file->entered != entered_before;
-    still_open = file->handles > 0;
+    late = file->lease.entered() != entered_before;
+    superseded = file->lease.held().number > item.number();
+    if (commits) {
+      cache_->SetWritten(file->inode, last.lease.number, file->data->Size(), last.commit.mtime,
+                         AllocatedChange(last.commit));
+      if (std::exchange(file->taken_by_read, false)) file->reads_before_writes = false;
+    }
+    if (hands_over) file->turn.OnHandedOver(steady_clock::now() - turn_ended, dirty_bytes);
+    if (!superseded) EndLease(*file, FileLease::Reason::kRecalled);
   }
-  {
-    MutexLock lock(file->attach_mu);
-    file->taking_lease = true;
-    const HeldLease held = cache_->Lease(file->inode);
-    // Created and not written yet: the chunk announced with it is given back as never begun.
-    if (file->attached.kind == LeaseKind::kNone && held.kind == LeaseKind::kWrite &&
-        held.number <= item.number()) {
-      if (const auto view = cache_->Peek(file->inode)) {
-        file->data->AttachWrite(Epoch(held.number), view->attr.size,
-                                cache_->Layout(file->inode, held.number));
-        file->attached = held;
-      } else {
-        // A repeated request's grant brings no size or layout: the master recovers the chunk.
-        keep_read = false;
-      }
-    }
-    const bool covered = file->attached.kind != LeaseKind::kNone && file->attached.number <= item.number();
-    if (covered && file->attached.kind == LeaseKind::kWrite) {
-      const PendingCommit commit = FlushForRecall(file, progress, &keep_read);
-      until_answered = commit.rights_under_way;
-      proto::InodeCommit* out = answer->mutable_commit();
-      out->set_inode(item.inode());
-      out->set_lease(file->attached.number);
-      FillCommit(commit, out);
-      out->set_keep(keep_read ? proto::LEASE_READ : proto::LEASE_NONE);
-      out->set_still_open(still_open);
-      cache_->SetWritten(file->inode, file->attached.number, file->data->Size(), commit.mtime,
-                         AllocatedChange(commit));
-    }
-    if (covered) {
-      {
-        MutexLock lock2(file->mu);
-        file->returning = true;
-        file->synced_tenure = 0;  // the master has yet to bring to its disk what it is told now
-      }
-      files_->NoteDetached();
-      file->data->Detach();
-      file->attached = {};
-    }
-  }
-  answer->set_still_open(still_open);
-  answer->set_keep(keep_read ? proto::LEASE_READ : proto::LEASE_NONE);
-  if (keep_read) {
+  if (reads_on) {
     cache_->Lower(file->inode, item.number());
   } else {
     (void)access_times_->DropLease(file->inode, item.number());  // a file exposes no names
   }
-  if (const MutexLock lock(file->mu); hands_over)
-    file->turn.OnHandedOver(steady_clock::now() - turn_ended, dirty_bytes);
-  EndTransition(*file);
-  const bool failed_to_keep = item.keep() == proto::LEASE_READ;
+  if (superseded) OpenGate(*file);
   // Operations that entered after the pages were dropped may have brought some back.
-  if ((late || failed_to_keep) && !keep_read) kernel_->InvalidateInodeBounded(file->inode, file);
-  return until_answered;
+  if (!reads_on && (late || item.keep() == proto::LEASE_READ))
+    kernel_->InvalidateInodeBounded(file->inode, file);
+  const uint64_t renewal = FinishRecall(item, std::move(answer));
+  // The master records the hold of a commit even if a read lease stays.
+  const bool told_open = last.still_open && (commits || !reads_on);
+  bool closed_since = false;
+  {
+    MutexLock lock(file->mu);
+    if (commits) file->uncommitted.OnReturnSent(renewal);
+    closed_since = told_open && file->handles == 0;
+    // Not an orphan: the name that is being removed may stay after all.
+    file->held_at_master |= told_open && !closed_since;
+    if (!superseded) file->lease.OnAnswered();
+    ++file->shared.lease_ends;
+    file->changed.NotifyAll();
+  }
+  if (closed_since) holds_->CloseLater(file->inode);
+}
+
+CommitItem RecallHandler::LastCommit(const FilePtr& file, const proto::RecallItem& item,
+                                     const std::function<void(uint64_t)>& progress) {
+  CommitItem last{.file = file, .keep = LeaseKind::kRead};
+  {
+    MutexLock lock(file->mu);
+    last.still_open = file->handles > 0;
+    const HeldLease granted = cache_->Lease(file->inode);
+    if (granted.number <= item.number() && !AttachUnusedLease(*file, granted, *cache_))
+      last.keep = LeaseKind::kNone;
+    if (!file->lease.writing() || file->lease.held().number > item.number()) return last;
+    last.lease = file->lease.held();
+  }
+  // Flush even before an unlink: others may have the file open, and the unlink may fail.
+  commits_->TakeLast(rules_.Hold(ClientRule::kFlushBeforeAnswer)
+                         ? file->data->FlushAndSeal(progress)
+                         : Result<PendingCommit>(file->data->TakeCommit()),
+                     &last);
+  return last;
 }
 
 // Pages go while operations still run under the lease: whoever has one locked can finish.
@@ -283,44 +266,13 @@ uint64_t RecallHandler::DropPagesUnderLease(const FilePtr& file) {
   for (int pass = 0; pass < kInvalidatePasses; ++pass) {
     {
       MutexLock lock(file->mu);
-      entered_before = file->entered;
+      entered_before = file->lease.entered();
     }
     kernel_->InvalidateInodeBounded(file->inode, file);
     MutexLock lock(file->mu);
-    if (file->users == 0 && file->entered == entered_before) break;
+    if (file->lease.users() == 0 && file->lease.entered() == entered_before) break;
   }
   return entered_before;
-}
-
-PendingCommit RecallHandler::FlushForRecall(const FilePtr& file,
-                                            const std::function<void(uint64_t)>& progress, bool* keep_read) {
-  PendingCommit commit;
-  // Flush even before an unlink: others may have the file open, and the unlink may fail. Unlock meanwhile, so
-  // that stat does not wait for chunkservers.
-  file->attach_mu.unlock();
-  auto sealed = rules_.Hold(ClientRule::kFlushBeforeAnswer) ? file->data->FlushAndSeal(progress)
-                                                            : Result<PendingCommit>(file->data->TakeCommit());
-  file->attach_mu.lock();
-  if (sealed.ok()) {
-    commit = *std::move(sealed);
-  } else {
-    // Given back all the same; the master recovers the chunks that stay unsealed, and handles hear of
-    // what is lost.
-    // Only the seal fails if the file is just being deleted or replaced.
-    if (!file->data->Clean())
-      CAIRN_LOG(Warning, "inode {}: giving back a lease with unresolved writes: {}", ToString(file->inode),
-                sealed.status().ToString());
-    commit = file->data->TakeCommit();
-    *keep_read = false;  // what is read after the recovery may be something else
-  }
-  commits_->Complete(file, &commit);
-  {
-    MutexLock lock(file->mu);
-    file->written = false;
-    file->uncommitted.OnReturning();
-    if (std::exchange(file->taken_by_read, false)) file->reads_before_writes = false;
-  }
-  return commit;
 }
 
 }  // namespace cairn::client

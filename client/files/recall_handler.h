@@ -83,7 +83,7 @@ class RecallHandler {
 
   // False when the same recall is under way already, or was answered (then it is answered again).
   bool BeginRecall(const proto::RecallItem& item) CAIRN_EXCLUDES(mu_);
-  // Returns what Session::SendRecallReply does.
+  // Completes and sends the answer. Returns what Session::SendRecallReply does.
   uint64_t FinishRecall(const proto::RecallItem& item, proto::RecallReply answer) CAIRN_EXCLUDES(mu_);
   void HandleRecall(const proto::RecallItem& item);
   // Whether the cache stays valid under the lease once it is lowered.
@@ -91,14 +91,13 @@ class RecallHandler {
   // A function of the dirty bytes left, which reports to the master once a second.
   std::function<void(uint64_t)> ProgressReporter(OpenFile& file, const proto::RecallItem& item);
   void LetBurstGoOn(OpenFile& file, std::chrono::milliseconds allowed_turn);
-  // The caller keeps the result alive until the answer has been sent.
-  [[nodiscard]] std::shared_ptr<const void> ReturnLease(const FilePtr& file, const proto::RecallItem& item,
-                                                        proto::RecallReply* answer);
-  // Returns OpenFile::entered as it was before the last pass.
+  // Ends the file's lease and answers.
+  void ReturnLease(const FilePtr& file, const proto::RecallItem& item);
+  // Behind the closed gate: flushes and seals. The item has a write lease if there is something to commit.
+  CommitItem LastCommit(const FilePtr& file, const proto::RecallItem& item,
+                        const std::function<void(uint64_t)>& progress);
+  // Returns FileLease::entered as it was before the last pass.
   uint64_t DropPagesUnderLease(const FilePtr& file);
-  // Releases attach_mu while it flushes. Clears *keep_read if writes stay unresolved.
-  PendingCommit FlushForRecall(const FilePtr& file, const std::function<void(uint64_t)>& progress,
-                               bool* keep_read) CAIRN_REQUIRES(file->attach_mu);
 
   Session* const session_;
   LeaseCache* const cache_;

@@ -120,20 +120,9 @@ std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Roun
       std::unique_lock<Mutex> order(file->order_mu, std::try_to_lock);
       if (!order.owns_lock() && !everything) continue;
       if (!order.owns_lock() && !LockInterruptibly(order).ok()) continue;
-      auto use = EnterIfWriting(file, steady_clock::now());
+      auto use = EnterGate(file, steady_clock::now());
       if (!use.ok()) continue;
-      CommitItem item{.file = file};
-      {
-        MutexLock lock(file->attach_mu);
-        item.lease = file->attached.number;
-      }
-      if (!*use) {
-        // The lease is gone, so there is nothing to commit.
-        MutexLock lock(file->mu);
-        file->written = false;
-        continue;
-      }
-      commits_->Take(file, &item.commit);
+      CommitItem item = commits_->Take(file);
       if (item.commit.empty() && (!everything || item.commit.timed_chunks.empty())) continue;
       items.push_back(std::move(item));
       taken.push_back({*std::move(use), std::move(order)});
@@ -145,9 +134,7 @@ std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Roun
       commits_->SendInBackground(items);
     }
     for (CommitItem& item : items) {
-      if (item.result.ok() || IsOver(item.result)) continue;
-      commits_->Restore(*item.file, std::move(item.commit));
-      written_->Mark(item.file);
+      if (!item.result.ok() && !IsOver(item.result)) commits_->Restore(item);
     }
   }
   if (!due_now.give_up.empty()) {  // takes as long as a write may

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "client/files/open_file.h"
-#include "common/lru.h"
 #include "common/mutex.h"
 
 namespace cairn::client {
@@ -26,25 +25,9 @@ class WrittenFileSet {
   std::vector<FilePtr> Files();
   std::vector<FilePtr> Files(const std::vector<InodeId>& among);
 
-  // As the free function. If the file is closed, the loss is kept for TakeLoss.
-  void LoseUncommitted(OpenFile& file, uint64_t answered_renewal);
-  // The file's buffered bytes are about to be dropped. The loss is kept in the same way.
-  void NoteBytesLost(OpenFile& file);
-  // An error, once, if the file lost changes while no handle was there to be told.
-  Status TakeLoss(InodeId inode);
-  // The same for all files.
-  Status TakeLosses();
-
-  // For a handover.
-  std::vector<InodeId> UntoldLosses();
-  void InheritLoss(InodeId inode);
-
  private:
-  void KeepLossIfClosed(const OpenFile& file) CAIRN_REQUIRES(mu_) CAIRN_REQUIRES(file.mu);
-
   Mutex mu_;
   std::unordered_map<InodeId, FilePtr> by_inode_ CAIRN_GUARDED_BY(mu_);
-  Lru<InodeId> untold_losses_ CAIRN_GUARDED_BY(mu_);
 };
 
 }  // namespace cairn::client

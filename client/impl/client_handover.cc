@@ -108,14 +108,11 @@ bool ClientHandover::Idle() const {
 }
 
 bool ClientHandover::Freeze(proto::ClientHandover* record) {
-  const auto writes = [](const FilePtr& file) { return Attached(*file).kind == LeaseKind::kWrite; };
-  if (!Idle() || std::ranges::any_of(client_.files_.All(), writes) || !client_.written_.Files().empty() ||
-      !client_.session_.Freeze(record))
-    return false;
+  if (!Idle() || !client_.written_.Files().empty() || !client_.session_.Freeze(record)) return false;
   client_.cache_.Export(record);
   const bool no_lock_requests = client_.locks_.Export(record);
   ExportHandles(record);
-  for (const InodeId inode : client_.written_.UntoldLosses()) record->add_untold_losses(inode.value());
+  for (const InodeId inode : client_.files_.untold().Inodes()) record->add_untold_losses(inode.value());
   // The master repeats what it asks from here on. What it asked meanwhile may be half done.
   if (no_lock_requests && Idle() && client_.session_.AllAnswered()) return true;
   Thaw();
@@ -135,7 +132,12 @@ void ClientHandover::ExportHandles(proto::ClientHandover* record) const {
     saved->set_chunk_bytes(file.chunk_bytes);
     saved->set_lock_lost(handle->lock_lost);
     ExportCaller(handle->caller, saved);
-    *saved->mutable_error() = ToProto(UntoldError(*handle));
+    *saved->mutable_error() = ToProto(UnseenError(*handle));
+    if (const DataLoss loss = LastLoss(*handle); loss.at_ns != 0) {
+      *saved->mutable_loss() = ToProto(loss.status);
+      saved->set_loss_at_ns(loss.at_ns);
+    }
+    saved->set_master_loss(handle->master_losses_seen != file.master_losses);
     const MutexLock lock(file.mu);
     for (const bool* flag : FlagsOf(*handle)) saved->add_flags(*flag);
     saved->set_writes(handle->appends.writes);
@@ -147,14 +149,22 @@ void ClientHandover::ExportHandles(proto::ClientHandover* record) const {
 void ClientHandover::Inherit(const proto::ClientHandover& record, const GroupMap* groups) {
   client_.cache_.Import(record);
   client_.locks_.Import(record);
-  for (const uint64_t inode : record.untold_losses()) client_.written_.InheritLoss(InodeId(inode));
+  for (const uint64_t inode : record.untold_losses())
+    client_.files_.untold().Add(InodeId(inode), Lost::kMetadata);
   HandleTable::Contents contents{.next_handle = record.next_handle()};
   for (const proto::ClientHandover::Handle& saved : record.handles()) {
     const auto handle = contents.by_number[saved.number()] = std::make_shared<OpenHandle>();
     handle->file = client_.files_.Open(InodeId(saved.inode()), saved.chunk_bytes());
     handle->caller = ImportCaller(saved, groups);
     handle->lock_lost = saved.lock_lost();
-    handle->inherited_error = FromProto(saved.error());
+    handle->own_loss_taken = FromProto(saved.error()).ok();
+    if (saved.has_loss()) {
+      handle->own_loss = {saved.loss_at_ns(), FromProto(saved.loss())};
+    } else if (!handle->own_loss_taken) {
+      handle->own_loss = {handle->file->shared.clock->NowNanos(), FromProto(saved.error())};
+    }
+    // Any number but the file's makes the next sync fail.
+    if (saved.master_loss()) handle->master_losses_seen = UINT64_MAX;
     handle->appends.writes = saved.writes();
     for (int index = 0; bool* flag : FlagsOf(*handle)) {
       if (index < saved.flags_size()) *flag = saved.flags(index++);

@@ -93,7 +93,7 @@ ClientImpl::ClientImpl(ClientParts parts)
           },
           RunLaterOn(workers_.get()), parts.lock_hold_back_ms),
       master_(&session_, &cache_),
-      handles_(parts.rules),
+      handles_(parts.rules, parts.options.caller_reports_losses),
       holds_(&master_, &files_),
       gate_(&session_, &cache_, &master_, &files_, &written_, parts.clock, parts.options.request_timeout_ms),
       kernel_(&cache_, &files_, parts.listener, parts.rules),
@@ -101,31 +101,30 @@ ClientImpl::ClientImpl(ClientParts parts)
       commits_(&session_, &cache_, &shutdown_, &written_, &files_, parts.options.request_timeout_ms),
       lowering_(&session_, &cache_, &shutdown_, &written_, &files_, &holds_, &kernel_, &access_times_,
                 &commits_, workers_.get(), parts.clock, parts.write_back_files),
+      runner_(&session_, &cache_, &written_, &gate_, &lowering_, parts.options.request_timeout_ms),
       write_back_(&shutdown_, &written_, &holds_, &access_times_, &commits_, &lowering_, workers_.get(),
                   parts.clock, WriteBackOptions(parts), std::move(parts.gather_seals),
                   [this] { locks_.Expire(); }),
       recalls_(&session_, &cache_, &shutdown_, &files_, &holds_, &kernel_, &access_times_, &commits_,
                &evictor_, workers_.get(), parts.rules, RecallOptions(parts)),
-      purger_(&session_, &cache_, &written_, &files_, &kernel_, workers_.get(), parts.rules),
+      purger_(&session_, &cache_, &files_, &kernel_, workers_.get(), parts.rules),
       evictor_(&cache_, &shutdown_, &master_, &files_, &holds_, &kernel_, &access_times_, &purger_,
                workers_.get()),
       suspender_(&session_, &cache_, &shutdown_, &files_, &lowering_, &evictor_, workers_.get()),
       removed_(parts.listener),
       attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
       lookups_(&session_, &cache_, &master_, &attributes_),
-      rename_sync_({&written_, &files_, &holds_, &gate_, &commits_, &lowering_, &lookups_,
+      rename_sync_({&files_, &holds_, &commits_, &runner_, &lookups_,
                     parts.options.rename_sync && parts.service_rules.Hold(ServiceRule::kRenameSyncsSource)}),
       names_(&cache_, &master_, &written_, &files_, &attributes_, &lookups_, &removed_, &rename_sync_),
       xattrs_(&cache_, &master_, &gate_, &commits_),
       pacer_(&session_, &cache_, &handles_, parts.clock),
-      reads_(&session_, &cache_, &handles_, &gate_, &access_times_, &lowering_, parts.files_ahead),
-      syncs_(&session_, &cache_, &master_, &written_, &files_, &handles_, &gate_, &commits_, &lowering_,
-             parts.rules, parts.options.request_timeout_ms),
-      writes_(&session_, &cache_, &master_, &written_, &handles_, &gate_, &kernel_, &lowering_, &syncs_,
+      reads_(&cache_, &handles_, &access_times_, &runner_, parts.files_ahead),
+      syncs_(&session_, &cache_, &master_, &files_, &handles_, &commits_, &runner_, parts.rules),
+      writes_(&session_, &cache_, &master_, &handles_, &gate_, &kernel_, &runner_, &syncs_,
               session_.master_clock(), parts.rules, parts.options.request_timeout_ms,
               std::move(parts.send_held)),
-      copies_(&written_, &handles_, &gate_, &access_times_, &lowering_, &reads_, &writes_,
-              session_.master_clock()),
+      copies_(&handles_, &gate_, &access_times_, &runner_, &reads_, &writes_, session_.master_clock()),
       attribute_writer_(&session_, &cache_, &master_, &written_, &files_, &handles_, &holds_, &gate_,
                         &access_times_, &commits_, &lowering_, &attributes_, &writes_,
                         session_.master_clock(), parts.options.request_timeout_ms),
@@ -137,8 +136,8 @@ ClientImpl::ClientImpl(ClientParts parts)
       lock_ops_(&locks_, &handles_),
       trash_(&master_),
       policies_(&master_),
-      records_({this, &session_, &cache_, &master_, &written_, &handles_, &gate_, &lowering_, &pacer_,
-                &syncs_, &writes_, session_.master_clock(), parts.service_rules}) {}
+      records_({this, &session_, &cache_, &master_, &written_, &handles_, &gate_, &runner_, &pacer_, &syncs_,
+                &writes_, session_.master_clock(), parts.service_rules}) {}
 
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
   if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;
@@ -225,6 +224,10 @@ static MountSync::SyncFileFn FileSyncerOf(Client& client) {
 
 Status ClientImpl::SyncAll() { return mount_sync_.SyncAll(FileSyncerOf(*this)); }
 
-Status ClientImpl::SyncEverything() { return mount_sync_.SyncEverything(FileSyncerOf(*this)); }
+Status ClientImpl::SyncEverything() {
+  Status status = mount_sync_.SyncEverything(FileSyncerOf(*this));
+  CAIRN_RETURN_IF_ERROR(files_.untold().TakeAll());
+  return status;
+}
 
 }  // namespace cairn::client

@@ -32,6 +32,7 @@
 #include "client/files/lease_gate.h"
 #include "client/files/lease_lowering.h"
 #include "client/files/lease_purger.h"
+#include "client/files/lease_runner.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file_table.h"
 #include "client/files/open_holds.h"
@@ -232,6 +233,13 @@ class ClientImpl final : public Client {
   Status Fsync(Handle handle, bool data_only) override { return syncs_.Fsync(handle, data_only); }
   Status FsyncInode(InodeId inode) override { return syncs_.FsyncInode(inode); }
   Status Close(Handle handle) override { return opens_.Close(handle); }
+  DataLoss LastLoss(Handle handle) override {
+    const HandlePtr open = handles_.Find(handle);
+    return open ? client::LastLoss(*open) : DataLoss();
+  }
+  void NoteFailureSeen(Handle handle) override {
+    if (const HandlePtr open = handles_.Find(handle)) client::NoteFailureSeen(*open);
+  }
   Status SyncAll() override;
   Status SyncEverything() override;
   Status ReportRollbacks(const Caller& caller, InodeId inode) override {
@@ -306,6 +314,7 @@ class ClientImpl final : public Client {
   AccessTimeTracker access_times_;
   CommitSender commits_;
   LeaseLowering lowering_;
+  LeaseRunner runner_;
   WriteBack write_back_;
   RecallHandler recalls_;
   LeasePurger purger_;

@@ -127,13 +127,7 @@ void SessionEvents::OnSessionLost() {
   purger_->PurgeAll();
 }
 
-// The master does not say of which files.
-void SessionEvents::OnCommandsLost() {
-  files_->ForEach([](OpenFile& file) {
-    const MutexLock lock(file.mu);
-    if (file.synced_changes != file.data_changes) ++file.master_losses;
-  });
-}
+void SessionEvents::OnCommandsLost() { syncs_->OnCommandsLost(); }
 
 void SessionEvents::OnMasterStopping() { workers_->Run(tell_times_); }
 

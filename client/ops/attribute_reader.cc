@@ -21,12 +21,11 @@ int64_t KernelTimeout(ClientRules rules, ClientRule rule, int64_t covered_ns) {
 }
 
 // What was written here and is not in the cache's attributes. Precondition: a write lease is attached.
-void AddBuffered(OpenFile& file, Attributes* attr) CAIRN_REQUIRES(file.attach_mu) {
+void AddBuffered(OpenFile& file, Attributes* attr) CAIRN_REQUIRES(file.mu) {
   const int64_t blocks = static_cast<int64_t>(attr->blocks_512) + file.data->AllocatedChange() / 512;
   attr->blocks_512 = static_cast<uint64_t>(std::max<int64_t>(blocks, 0));
   attr->size = file.data->Size();
   const TimeSpec mtime = file.data->Mtime();
-  MutexLock lock(file.mu);
   if (mtime != TimeSpec{} && file.ignored_mtime != mtime) {
     if (attr->mtime < mtime || file.written) attr->mtime = mtime;
     if (attr->ctime < mtime) attr->ctime = mtime;
@@ -87,7 +86,7 @@ Result<Entry> AttributeReader::CachedOrFetched(const Caller& caller, InodeId ino
   }
   for (int attempt = 1;; ++attempt) {
     if (const FilePtr file = files_->Find(inode)) AwaitReturned(*file);
-    const uint64_t before = files_->detach_count();
+    const uint64_t before = files_->lease_ends();
     proto::Request request;
     proto::GetAttrOp* op = request.mutable_get_attr();
     op->set_inode(inode.value());
@@ -105,10 +104,9 @@ Entry AttributeReader::EntryOf(InodeId inode, const proto::Attr* fallback) {
   if (!file) return UnbufferedEntry(inode, fallback);
   // When the lease ends, size and times move from the file's data to the cache. The lock makes sure that they
   // are seen in one of the two.
-  MutexLock lock(file->attach_mu);
+  MutexLock lock(file->mu);
   Entry entry = UnbufferedEntry(inode, fallback);
-  if (file->attached.kind == LeaseKind::kWrite && entry.attr.type == FileType::kRegular)
-    AddBuffered(*file, &entry.attr);
+  if (file->lease.writing() && entry.attr.type == FileType::kRegular) AddBuffered(*file, &entry.attr);
   return entry;
 }
 
@@ -148,9 +146,9 @@ bool AttributeReader::MayBelieve(const proto::Attr& told, uint64_t detached_befo
   if (told.type() != proto::REGULAR) return true;
   if (const FilePtr file = files_->Find(InodeId(told.inode()))) {
     MutexLock lock(file->mu);
-    if (file->returning) return false;
+    if (file->lease.returning()) return false;
   }
-  return detached_before != kNotSure && files_->detach_count() == detached_before;
+  return detached_before != kNotSure && files_->lease_ends() == detached_before;
 }
 
 }  // namespace cairn::client

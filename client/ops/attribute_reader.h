@@ -38,7 +38,7 @@ class AttributeReader {
   // The same, with the time that the kernel may keep the name.
   Entry NamedEntry(InodeId parent, const std::string& name, InodeId inode, const proto::Attr* fallback);
   // The inode after a reply that told these attributes of it. `detached_before` is
-  // OpenFileTable::detach_count from before the request, or kNotSure.
+  // OpenFileTable::lease_ends from before the request, or kNotSure.
   Entry EntryAfter(const Caller& caller, InodeId inode, const proto::Attr& told, uint64_t detached_before);
   // Notes that the kernel is given the name, and returns for how many nanoseconds it may keep it.
   int64_t ExposeName(InodeId parent, const std::string& name, InodeId inode);

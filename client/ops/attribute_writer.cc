@@ -97,7 +97,7 @@ Result<Entry> AttributeWriter::SetAttr(const Caller& caller, InodeId inode, cons
     MutexLock lock(file->mu);
     if (buffered != TimeSpec{}) file->ignored_mtime = buffered;
   }
-  const uint64_t before = files_->detach_count();
+  const uint64_t before = files_->lease_ends();
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request)));
   if (order.owns_lock()) order.unlock();
   return attributes_->EntryAfter(caller, inode, reply.entry().attr(), before);

@@ -1,7 +1,6 @@
 #include "client/ops/copy_ops.h"
 
 #include <algorithm>
-#include <shared_mutex>
 
 #include "client/interrupt.h"
 
@@ -28,63 +27,44 @@ std::span<const CopyPart> PaidParts(WriteCredit& credit, uint64_t offset, std::s
 
 }  // namespace
 
-CopyOps::CopyOps(WrittenFileSet* written, HandleTable* handles, LeaseGate* gate,
-                 AccessTimeTracker* access_times, LeaseLowering* lowering, ReadOps* reads, WriteOps* writes,
+CopyOps::CopyOps(HandleTable* handles, LeaseGate* gate,
+                 AccessTimeTracker* access_times, LeaseRunner* runner, ReadOps* reads, WriteOps* writes,
                  const Clock* clock)
-    : written_(written),
-      handles_(handles),
+    : handles_(handles),
       gate_(gate),
       access_times_(access_times),
-      lowering_(lowering),
+      runner_(runner),
       reads_(reads),
       writes_(writes),
       clock_(clock) {}
 
 Result<std::vector<CopyPart>> CopyOps::PlanCopy(OpenHandle& from, uint64_t offset, uint64_t length, uint64_t max_bytes,
                                                 uint64_t* size) {
-  const FilePtr& file = from.file;
-  Result<std::vector<CopyPart>> result = std::vector<CopyPart>();
-  for (Attempts attempts; lowering_->Again(file, &attempts);) {
-    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kRead, .offset = offset}, from.caller));
-    CAIRN_RETURN_IF_ERROR(CheckLockKept(from));
-    result = file->data->PlanCopy(offset, length, max_bytes);
-    *size = file->data->Size();
-    if (result.ok()) access_times_->NoteRead(from, from.flags.no_atime);  // a copy reads, whoever moves the bytes
-    if (result.code() != StatusCode::kLeaseLost) return result;
-  }
-  return result;
+  return runner_->Read({from.file, from.caller, {.kind = LeaseKind::kRead, .offset = offset}, Turn::kNone, &from}, [&] {
+    auto parts = from.file->data->PlanCopy(offset, length, max_bytes);
+    *size = from.file->data->Size();
+    if (parts.ok()) access_times_->NoteRead(from, from.flags.no_atime);  // a copy reads, whoever moves the bytes
+    return parts;
+  });
 }
 
 Result<uint64_t> CopyOps::CopyParts(OpenHandle& to, uint64_t offset, std::span<const CopyPart> parts,
                                     FileData::CopyMode mode) {
-  const FilePtr& file = to.file;
-  Result<uint64_t> result = uint64_t{0};
-  WriteCredit credit = writes_->CreditFor(*file);
-  for (Attempts attempts; lowering_->Again(file, &attempts);) {
-    if (credit.is_short()) {
-      const Status asked = credit.Ask();
-      if (asked.code() == StatusCode::kQuotaExceeded) return uint64_t{0};  // CopyHere fills what is left
-      CAIRN_RETURN_IF_ERROR(asked);
-    }
-    CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->Enter(file, {.kind = LeaseKind::kWrite, .offset = offset}, to.caller));
-    CAIRN_RETURN_IF_ERROR(CheckLockKept(to));
-    std::shared_lock shared(file->write_mu, std::defer_lock);
-    CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
-    const uint64_t size_before = file->data->Size();
+  OpenFile& file = *to.file;
+  WriteCredit credit = writes_->CreditFor(file);
+  Operation op{to.file, to.caller, {.kind = LeaseKind::kWrite, .offset = offset}, Turn::kWrite, &to, &credit};
+  const Status status = runner_->Run(op, [&]() -> Status {
+    const uint64_t size_before = file.data->Size();
     const std::span<const CopyPart> paid = PaidParts(credit, offset, parts);
-    if (paid.empty()) {
-      attempts = {};
-      continue;
-    }
-    result = file->data->CopyParts(offset, paid, WallTime(*clock_), mode);
-    if (std::ranges::count(parts, CopyPart::kHole, &CopyPart::kind) > 0) NoteResized(*file, size_before, file->data->Size());
-    shared.unlock();
-    if (result.code() == StatusCode::kLeaseLost) continue;
-    gate_->NoteWrite(*file, offset);
-    written_->Mark(file);
-    break;
-  }
-  return result;
+    if (paid.empty()) return ShortOfCredit();
+    const Result<uint64_t> copied = file.data->CopyParts(offset, paid, WallTime(*clock_), mode);
+    if (std::ranges::count(parts, CopyPart::kHole, &CopyPart::kind) > 0) NoteResized(file, size_before, file.data->Size());
+    CAIRN_ASSIGN_OR_RETURN(op.applied, copied);
+    gate_->NoteWrite(file, offset);
+    return Status::Ok();
+  });
+  if (status.ok() || status.code() == StatusCode::kQuotaExceeded) return op.applied;  // CopyHere fills what is left
+  return status;
 }
 
 Result<uint64_t> CopyOps::CopyHere(OpenHandle& from, uint64_t from_offset, OpenHandle& to, uint64_t to_offset,

@@ -17,9 +17,8 @@
 #include "client/files/access_times.h"
 #include "client/files/handle_table.h"
 #include "client/files/lease_gate.h"
-#include "client/files/lease_lowering.h"
+#include "client/files/lease_runner.h"
 #include "client/files/open_file.h"
-#include "client/files/written_file_set.h"
 #include "client/ops/read_ops.h"
 #include "client/ops/write_ops.h"
 #include "common/clock.h"
@@ -28,8 +27,8 @@ namespace cairn::client {
 
 class CopyOps {
  public:
-  CopyOps(WrittenFileSet* written, HandleTable* handles, LeaseGate* gate, AccessTimeTracker* access_times,
-          LeaseLowering* lowering, ReadOps* reads, WriteOps* writes, const Clock* clock);
+  CopyOps(HandleTable* handles, LeaseGate* gate, AccessTimeTracker* access_times, LeaseRunner* runner,
+          ReadOps* reads, WriteOps* writes, const Clock* clock);
 
   // As in Client.
   Result<uint64_t> CopyRange(Handle from, uint64_t from_offset, Handle to, uint64_t to_offset,
@@ -45,11 +44,10 @@ class CopyOps {
   Result<uint64_t> CopyHere(OpenHandle& from, uint64_t from_offset, OpenHandle& to, uint64_t to_offset,
                             uint64_t length);
 
-  WrittenFileSet* const written_;
   HandleTable* const handles_;
   LeaseGate* const gate_;
   AccessTimeTracker* const access_times_;
-  LeaseLowering* const lowering_;
+  LeaseRunner* const runner_;
   ReadOps* const reads_;
   WriteOps* const writes_;
   const Clock* const clock_;

@@ -174,7 +174,6 @@ Status MountSync::SyncEverything(const SyncFileFn& sync_file) {
   const Status told = master_->EndSync(master);
   const Status first = servers.ok() ? told : servers;
   Status status = first.ok() ? SyncFilesInDoubt(synced, sync_file) : first;
-  CAIRN_RETURN_IF_ERROR(written_->TakeLosses());
   if (status.ok() && synced.all_up && unsynced_ != nullptr) unsynced_->ForgetThrough(notes);
   return status;
 }

@@ -128,7 +128,7 @@ Status NamespaceOps::Rename(const Caller& caller, InodeId parent, const std::str
 Result<Entry> NamespaceOps::MakeEntry(const Caller& caller, proto::Request request, InodeId parent,
                                       const std::string& name) {
   CAIRN_RETURN_IF_ERROR(CheckName(name));
-  const uint64_t before = files_->detach_count();
+  const uint64_t before = files_->lease_ends();
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request)));
   const InodeId inode(reply.entry().attr().inode());
   Entry entry = attributes_->EntryAfter(caller, inode, reply.entry().attr(), before);
@@ -193,15 +193,12 @@ void NamespaceOps::NameRemoved(const proto::RemoveResult& result, const Attribut
   // What is in the trash may be wanted back, and what others have open is read: it is written back as for any
   // other file.
   if (!file || result.in_trash() || result.orphaned()) return;
-  BeginTransition(*file, false, [] {});
+  CloseGate(*file, Patience::kUnlimited);
   {
-    MutexLock lock(file->attach_mu);
-    file->data->Discard();
-    file->data->Detach();
-    file->attached = {};
-    DropHeld(*file);
+    MutexLock lock(file->mu);
+    EndLease(*file, FileLease::Reason::kRemoved);
   }
-  EndTransition(*file);
+  OpenGate(*file);
   written_->Forget(file);
 }
 

@@ -87,7 +87,6 @@ Result<Created> OpenOps::SendCreate(const Caller& caller, const proto::CreateOp&
   opened->flags = flags;
   opened->appends.created_file = true;
   opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
-  opened->errors_seen = opened->file->data->LastWriteError().number;
   if (flags.write) written_->Mark(opened->file);
   const proto::Attr& attr = reply.entry().attr();
   Created created;
@@ -157,7 +156,6 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
     (void)holds_->ReleaseFile(handle->file);  // the reason above is the one to report
     return status;
   }
-  handle->errors_seen = handle->file->data->LastWriteError().number;
   // Pages from an earlier open are as good as the lease: when one ends, they are invalidated or left for this
   // check.
   const bool unchanged = kernel_->CheckKeptPages(handle->file);
@@ -175,7 +173,7 @@ Status OpenOps::Close(Handle handle) {
   if (!open) return Status(StatusCode::kBadHandle, "the handle is not open");
   Status status;
   if (open->flags.write) {  // also when the last name is gone: another mount may have the file open
-    if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = writes_->FlushFile(open->file);
+    if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = writes_->FlushFile(*open);
     // The old content is gone already, so the new one should not wait for the periodic sync.
     if (status.ok() && open->file->data->Size() != 0 && open->file->emptied.exchange(false))
       open->file->data->StartSync();

@@ -1,4 +1,4 @@
-// Reads from open files under a lease, and starts over if the lease ends meanwhile.
+// Reads from open files under a lease.
 //
 // Thread-safety: any thread; it has no mutable state of its own.
 #pragma once
@@ -11,19 +11,17 @@
 #include "client/cache/lease_cache.h"
 #include "client/files/access_times.h"
 #include "client/files/handle_table.h"
-#include "client/files/lease_gate.h"
-#include "client/files/lease_lowering.h"
+#include "client/files/lease_runner.h"
 #include "client/files/open_file.h"
 #include "client/read/files_ahead.h"
-#include "client/session/session.h"
 
 namespace cairn::client {
 
 class ReadOps {
  public:
   // `files_ahead` may be null.
-  ReadOps(Session* session, LeaseCache* cache, HandleTable* handles, LeaseGate* gate,
-          AccessTimeTracker* access_times, LeaseLowering* lowering, FilesAhead* files_ahead);
+  ReadOps(LeaseCache* cache, HandleTable* handles, AccessTimeTracker* access_times, LeaseRunner* runner,
+          FilesAhead* files_ahead);
 
   // As in Client.
   Result<size_t> Read(Handle number, uint64_t offset, std::span<std::byte> buffer,
@@ -37,12 +35,10 @@ class ReadOps {
                           QuorumRead* quorum = nullptr);
 
  private:
-  Session* const session_;
   LeaseCache* const cache_;
   HandleTable* const handles_;
-  LeaseGate* const gate_;
   AccessTimeTracker* const access_times_;
-  LeaseLowering* const lowering_;
+  LeaseRunner* const runner_;
   FilesAhead* const files_ahead_;
 };
 

@@ -42,21 +42,13 @@ Status RenameSync::SyncSource(const Caller& caller, InodeId parent, const std::s
   CAIRN_ASSIGN_OR_RETURN(const Entry source, ports_.lookups->Lookup(caller, parent, name));
   if (source.attr.type != FileType::kRegular) return Status::Ok();
   const FilePtr file = ports_.files->Open(source.attr.inode, source.attr.chunk_bytes);
-  Status status = SyncFile(caller, file);
+  Operation op{file, caller, {.kind = LeaseKind::kRead}};
+  Status status = ports_.runner->Run(op, [&] {
+    return op.lease.kind == LeaseKind::kWrite ? SyncWritten(file) : SyncWhileAdvancing(*file->data);
+  });
   (void)ports_.holds->ReleaseFile(file);  // what it could not tell the master, it repeats later
-  // A loss is found only once, and belongs to the file's next fsync.
-  if (status.code() == StatusCode::kIoError) ports_.written->NoteBytesLost(*file);
-  return status;
-}
-
-Status RenameSync::SyncFile(const Caller& caller, const FilePtr& file) {
-  Status status;
-  for (Attempts attempts; ports_.lowering->Again(file, &attempts);) {
-    AwaitReturned(*file);  // until then the master knows neither its seals nor its size
-    CAIRN_ASSIGN_OR_RETURN(const FileUse use, ports_.gate->Enter(file, {.kind = LeaseKind::kRead}, caller));
-    status = Attached(*file).kind == LeaseKind::kWrite ? SyncWritten(file) : SyncWhileAdvancing(*file->data);
-    if (status.code() != StatusCode::kLeaseLost) break;
-  }
+  const MutexLock lock(file->mu);
+  CountFailures(*file);  // a loss is found only once, and belongs to the file's next fsync
   return status;
 }
 
@@ -76,15 +68,12 @@ Status RenameSync::SyncWritten(const FilePtr& file) {
 }
 
 Status RenameSync::CommitDuring(const FilePtr& file, const std::function<void()>& meanwhile) const {
-  std::vector<CommitItem> items{{.file = file, .lease = Attached(*file).number}};
-  CommitItem& item = items.front();
   std::unique_lock order(file->order_mu, std::defer_lock);
   CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
-  ports_.commits->Take(file, &item.commit);
+  std::vector items{ports_.commits->Take(file)};
   ports_.commits->SendDuring(items, meanwhile);
-  if (!item.result.ok()) ports_.commits->Restore(*file, std::move(item.commit));
-  ports_.written->Mark(file, /*unsynced=*/false);
-  return item.result;
+  if (!items.front().result.ok()) ports_.commits->Restore(items.front());
+  return items.front().result;
 }
 
 void RenameSync::CountUnsynced(const std::string& name, const Status& why) {

@@ -13,11 +13,9 @@
 #include <string>
 
 #include "client/files/commit_sender.h"
-#include "client/files/lease_gate.h"
-#include "client/files/lease_lowering.h"
+#include "client/files/lease_runner.h"
 #include "client/files/open_file_table.h"
 #include "client/files/open_holds.h"
-#include "client/files/written_file_set.h"
 #include "client/ops/lookup_ops.h"
 
 namespace cairn::client {
@@ -25,12 +23,10 @@ namespace cairn::client {
 class RenameSync {
  public:
   struct Ports {
-    WrittenFileSet* written;
     OpenFileTable* files;
     OpenHolds* holds;
-    LeaseGate* gate;
     CommitSender* commits;
-    LeaseLowering* lowering;
+    LeaseRunner* runner;
     LookupOps* lookups;
     bool enabled;
   };
@@ -44,7 +40,6 @@ class RenameSync {
   uint64_t unsynced() const { return unsynced_; }
 
  private:
-  Status SyncFile(const Caller& caller, const FilePtr& file);
   // These two inside the gate, under the write lease.
   Status SyncWritten(const FilePtr& file);
   Status CommitDuring(const FilePtr& file, const std::function<void()>& meanwhile) const;

@@ -19,20 +19,16 @@ bool OnlyTimes(const PendingCommit& commit) {
 
 }  // namespace
 
-SyncOps::SyncOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
-                 OpenFileTable* files, HandleTable* handles, LeaseGate* gate, CommitSender* commits,
-                 LeaseLowering* lowering, ClientRules rules, int64_t request_timeout_ms)
+SyncOps::SyncOps(Session* session, LeaseCache* cache, MasterCalls* master, OpenFileTable* files, HandleTable* handles, CommitSender* commits,
+                 LeaseRunner* runner, ClientRules rules)
     : session_(session),
       cache_(cache),
       master_(master),
-      written_(written),
       files_(files),
       handles_(handles),
-      gate_(gate),
       commits_(commits),
-      lowering_(lowering),
-      rules_(rules),
-      request_timeout_ms_(request_timeout_ms) {}
+      runner_(runner),
+      rules_(rules) {}
 
 bool SyncOps::MetadataDurable(OpenFile& file, uint64_t tenure) {
   if (!rules_.Hold(ClientRule::kFsyncWaitsForMaster)) return true;
@@ -50,6 +46,10 @@ bool SyncOps::CommitCanWait(OpenFile& file, bool data_only) {
 
 void SyncOps::NoteChanges(const proto::Request& request, const proto::Reply& reply) {
   if (reply.log_index() == 0 && !request.has_lease()) return;
+  while (!unsynced_directories_.empty() && session_->Durable(unsynced_directories_.front().first)) unsynced_directories_.pop_front();
+  for (const proto::Attr* parent : {&reply.entry().parent_attr(), &reply.remove().parent_attr(), &reply.remove().new_parent_attr()}) {
+    if (parent->inode() != 0) unsynced_directories_.emplace_back(reply.log_index(), parent->inode());
+  }
   const auto note = [&](uint64_t inode) {
     files_->Visit(InodeId(inode), [&](OpenFile& file) {
       file.access_noted_until_ns.store(0, std::memory_order_relaxed);
@@ -70,6 +70,17 @@ void SyncOps::NoteChanges(const proto::Request& request, const proto::Reply& rep
   }
 }
 
+// Any sync of this client also fails once, but that may be another program's.
+void SyncOps::OnCommandsLost() {
+  for (const auto& [index, directory] : std::exchange(unsynced_directories_, {})) {
+    if (!session_->Durable(index)) files_->untold().Add(directory, Lost::kMetadata);
+  }
+  files_->ForEach([this](OpenFile& file) {
+    const MutexLock lock(file.mu);
+    if (file.synced_changes != file.data_changes || !session_->Durable(file.changed_index)) ++file.master_losses;
+  });
+}
+
 Status SyncOps::SyncMasterFor(const FilePtr& file, bool data_only) {
   const HeldLease lease = Attached(*file);
   // Sizes reach the master in order; and what is on its way there now is neither here nor on its disk.
@@ -78,24 +89,14 @@ Status SyncOps::SyncMasterFor(const FilePtr& file, bool data_only) {
   if (lease.kind == LeaseKind::kWrite) CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
   if (lease.kind == LeaseKind::kWrite && MetadataDurable(*file, lease.tenure) && CommitCanWait(*file, data_only))
     return Status::Ok();
-  std::vector<CommitItem> items(1);
+  std::vector items{order.owns_lock() ? commits_->Take(file) : CommitItem()};
   CommitItem& item = items.front();
-  item.file = file;
-  item.lease = lease.number;
-  if (lease.kind == LeaseKind::kWrite) commits_->Take(file, &item.commit);
-  if (data_only && !item.commit.empty() && OnlyTimes(item.commit)) {
-    commits_->Restore(*file, std::exchange(item.commit, {}));
-    written_->Mark(file, /*unsynced=*/false);
-  }
+  if (data_only && !item.commit.empty() && OnlyTimes(item.commit)) commits_->Restore(item);
   Status status;
   if (!item.commit.empty()) {
-    PendingCommit copy = item.commit;
     commits_->SendDurable(items);
     status = item.result;
-    if (!status.ok()) {
-      commits_->Restore(*file, std::move(copy));
-      written_->Mark(file);
-    }
+    if (!status.ok()) commits_->Restore(item);
   } else {
     if (order.owns_lock()) order.unlock();
     if (MetadataDurable(*file, lease.tenure)) return Status::Ok();  // its disk has everything
@@ -127,34 +128,27 @@ Status SyncOps::SyncUnderLease(const FilePtr& file, bool data_only) {
 
 Status SyncOps::SyncFile(const FilePtr& file, const Caller& caller, bool data_only) {
   CAIRN_RETURN_IF_ERROR(master_->TellLostCommands());  // before anything is taken for synced by its index
-  const Deadline deadline = DeadlineAfter(request_timeout_ms_);
   uint64_t changes = 0;
   {
     MutexLock lock(file->mu);
     changes = file->data_changes;
   }
-  Status status;
-  for (Attempts attempts; lowering_->Again(file, &attempts);) {
-    CAIRN_ASSIGN_OR_RETURN(FileUse use, EnterIfWriting(file, deadline));
-    // Written before by this or another mount: the chunks are sealed on W replicas, perhaps only in their memory.
-    if (!use) {
-      AwaitReturned(*file);  // before that no chunk of it would be known to be sealed, and none be synced
-      if (!DataDurable(*file) && rules_.Hold(ClientRule::kFsyncWithoutLease)) {
-        CAIRN_ASSIGN_OR_RETURN(use, gate_->Enter(file, {.kind = LeaseKind::kRead}, caller));
-      }
-    }
-    if (!use) return master_->Sync();
-    const uint64_t tenure = Attached(*file).tenure;
-    status = SyncUnderLease(file, data_only);
-    if (status.ok()) {
-      MutexLock lock(file->mu);
-      file->synced_changes = std::max(file->synced_changes, changes);
-      file->data_synced_tenure = tenure;
-    }
-    // With the lease went what was not written yet, which is in LastWriteError. The rest is on W replicas, and has to get to their disks.
-    if (status.code() != StatusCode::kLeaseLost) return status;
-  }
-  return status;
+  Operation op{file, caller};
+  // With a lost lease goes what was not written yet, which counts as a loss. The rest is on W replicas, and has to get to their disks.
+  const auto sync = [&] {
+    CAIRN_RETURN_IF_ERROR(SyncUnderLease(file, data_only));
+    MutexLock lock(file->mu);
+    file->synced_changes = std::max(file->synced_changes, changes);
+    file->data_synced_tenure = op.lease.tenure;
+    return Status::Ok();
+  };
+  CAIRN_RETURN_IF_ERROR(runner_->Run(op, sync));
+  if (op.lease.kind == LeaseKind::kWrite) return Status::Ok();
+  // Written before by this or another mount: the chunks are sealed on W replicas, perhaps only in their memory.
+  AwaitReturned(*file);
+  if (DataDurable(*file) || !rules_.Hold(ClientRule::kFsyncWithoutLease)) return master_->Sync();
+  op.need.kind = LeaseKind::kRead;
+  return runner_->Run(op, sync);
 }
 
 bool SyncOps::DataDurable(OpenFile& file) {
@@ -169,8 +163,13 @@ Status SyncOps::CheckedSync(OpenHandle& handle, const std::function<Status()>& s
   if (!status.ok() && status.code() != StatusCode::kIoError) return status;  // it may be tried again unnoticed
   const uint64_t losses = handle.file->master_losses;
   handle.master_losses_seen = losses;
-  if (!status.ok() || losses == seen) return status;
-  return {StatusCode::kIoError, "the master lost power, and perhaps unsynced changes of inode " + ToString(handle.file->inode) + " with it"};
+  if (losses == seen) return status;
+  OpenFile& file = *handle.file;
+  const MutexLock lock(file.mu);
+  // The kernel may drop this report, if it is that of a write.
+  handle.own_loss = {file.shared.clock->NowNanos(),
+                     {StatusCode::kIoError, "the master lost power, and perhaps unsynced changes of inode " + ToString(file.inode) + " with it"}};
+  return status.ok() ? handle.own_loss.status : status;
 }
 
 Status SyncOps::Fsync(Handle number, bool data_only) {
@@ -178,11 +177,18 @@ Status SyncOps::Fsync(Handle number, bool data_only) {
   if (!handle) return BadHandle();
   const Status status = CheckedSync(*handle, [&] { return SyncFile(handle->file, handle->caller, data_only); });
   const Status pending = handles_->TakeError(*handle);
-  CAIRN_RETURN_IF_ERROR(written_->TakeLoss(handle->file->inode));
-  return pending.ok() ? status : pending;
+  // The report of a loss since the open stands for earlier ones too.
+  const Status earlier = !UnseenError(*handle).ok() ? Status::Ok() : files_->untold().Take(handle->file->inode);
+  return !pending.ok() ? pending : earlier.ok() ? status : earlier;
 }
 
 Status SyncOps::FsyncInode(InodeId inode) {
+  const Status status = SyncInode(inode);
+  CAIRN_RETURN_IF_ERROR(files_->untold().Take(inode));
+  return status;
+}
+
+Status SyncOps::SyncInode(InodeId inode) {
   if (const FilePtr file = files_->Find(inode)) return SyncFile(file, Caller{}, false);
   // Databases sync the directory behind their new journal, whose sync has just taken the master's log along. While the lease lasts under
   // which it was synced before, only this client has changed it.

@@ -16,27 +16,26 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <functional>
+#include <utility>
 
 #include "client/cache/lease_cache.h"
 #include "client/files/client_rules.h"
 #include "client/files/commit_sender.h"
 #include "client/files/handle_table.h"
-#include "client/files/lease_gate.h"
-#include "client/files/lease_lowering.h"
+#include "client/files/lease_runner.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file.h"
 #include "client/files/open_file_table.h"
-#include "client/files/written_file_set.h"
 #include "client/session/session.h"
 
 namespace cairn::client {
 
 class SyncOps {
  public:
-  SyncOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
-          OpenFileTable* files, HandleTable* handles, LeaseGate* gate, CommitSender* commits,
-          LeaseLowering* lowering, ClientRules rules, int64_t request_timeout_ms);
+  SyncOps(Session* session, LeaseCache* cache, MasterCalls* master, OpenFileTable* files,
+          HandleTable* handles, CommitSender* commits, LeaseRunner* runner, ClientRules rules);
 
   // As in Client.
   Status Fsync(Handle number, bool data_only);
@@ -51,8 +50,11 @@ class SyncOps {
   Status SyncUnderLease(const FilePtr& file, bool data_only);
   // Remembers which files a mutation that was answered has changed. Does not block.
   void NoteChanges(const proto::Request& request, const proto::Reply& reply);
+  // The master lost changes of this client, and does not say which. Both from the session's reader.
+  void OnCommandsLost();
 
  private:
+  Status SyncInode(InodeId inode);
   // The metadata half of a sync: commits pending changes, and waits for the master's disk if necessary.
   Status SyncMasterFor(const FilePtr& file, bool data_only);
   // On the disks of W replicas, as far as it is known here.
@@ -67,17 +69,17 @@ class SyncOps {
   Session* const session_;
   LeaseCache* const cache_;
   MasterCalls* const master_;
-  WrittenFileSet* const written_;
   OpenFileTable* const files_;
   HandleTable* const handles_;
-  LeaseGate* const gate_;
   CommitSender* const commits_;
-  LeaseLowering* const lowering_;
+  LeaseRunner* const runner_;
   const ClientRules rules_;
-  const int64_t request_timeout_ms_;
 
   // Tenures under which directories were synced, by inode number; no two leases have the same.
   std::array<std::atomic<uint64_t>, 16> synced_directories_{};
+  // Directories whose names this client has changed, by log index, until the master's disk has that. Only the
+  // session's reader uses it.
+  std::deque<std::pair<uint64_t, InodeId>> unsynced_directories_;
 };
 
 }  // namespace cairn::client

@@ -12,15 +12,15 @@
 #include "client/cache/lease_cache.h"
 #include "client/client.h"
 #include "client/files/append_hints.h"
+#include "client/files/append_hold.h"
 #include "client/files/client_rules.h"
 #include "client/files/handle_table.h"
 #include "client/files/kernel_invalidator.h"
 #include "client/files/lease_gate.h"
-#include "client/files/lease_lowering.h"
+#include "client/files/lease_runner.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file.h"
 #include "client/files/write_credit.h"
-#include "client/files/written_file_set.h"
 #include "client/ops/sync_ops.h"
 #include "client/session/session.h"
 #include "common/clock.h"
@@ -30,10 +30,9 @@ namespace cairn::client {
 class WriteOps {
  public:
   // `send_held` may be empty.
-  WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
-           HandleTable* handles, LeaseGate* gate, KernelInvalidator* kernel, LeaseLowering* lowering,
-           SyncOps* syncs, const Clock* clock, ClientRules rules, int64_t request_timeout_ms,
-           std::function<void(Sender)> send_held);
+  WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, HandleTable* handles, LeaseGate* gate,
+           KernelInvalidator* kernel, LeaseRunner* runner, SyncOps* syncs, const Clock* clock,
+           ClientRules rules, int64_t request_timeout_ms, std::function<void(Sender)> send_held);
 
   // As in Client.
   Result<uint64_t> Write(Handle number, uint64_t offset, std::span<const std::byte> data,
@@ -55,26 +54,25 @@ class WriteOps {
   Status TruncateFile(const Caller& caller, const FilePtr& file, uint64_t size, bool open_for_write,
                       bool only_grow = false);
   // Waits until W replicas have what was written to the range; length 0 means the whole file.
-  Status FlushFile(const FilePtr& file, uint64_t offset = 0, uint64_t length = 0);
+  Status FlushFile(const OpenHandle& handle, uint64_t offset = 0, uint64_t length = 0);
   WriteCredit CreditFor(OpenFile& file) { return {cache_, master_, &file, request_timeout_ms_}; }
   // For close; see LeaseGate::NeedsVerdict.
   Status AwaitVerdict(OpenFile& file) { return gate_->AwaitVerdict(file); }
 
  private:
-  // Writes nothing and returns false if `unchecked` and the write's flags have to be looked up first.
-  // `done` counts the bytes of `data` that are written, perhaps under a lease that was lost since.
-  Result<bool> TryWrite(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, size_t* done,
-                        const RequestedWrite& write, bool unchecked);
+  // The steps of LeaseRunner.
+  Status WriteStep(Operation& op, OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,
+                   const RequestedWrite& write, AppendPiece& piece);
+  Status TruncateStep(Operation& op, uint64_t size);
   Status OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors);
 
   Session* const session_;
   LeaseCache* const cache_;
   MasterCalls* const master_;
-  WrittenFileSet* const written_;
   HandleTable* const handles_;
   LeaseGate* const gate_;
   KernelInvalidator* const kernel_;
-  LeaseLowering* const lowering_;
+  LeaseRunner* const runner_;
   SyncOps* const syncs_;
   const Clock* const clock_;
   const ClientRules rules_;

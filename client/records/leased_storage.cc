@@ -66,25 +66,15 @@ Status LeasedStorage::NoteTime(const TimeMark& mark) {
 }
 
 Status LeasedStorage::Step(LeaseFor purpose, uint64_t around, const Work& work) {
-  const LeaseNeed need{.kind = purpose == LeaseFor::kAppending ? LeaseKind::kWrite : LeaseKind::kRead,
-                       .offset = around};
+  const LeaseKind kind = purpose == LeaseFor::kAppending ? LeaseKind::kWrite : LeaseKind::kRead;
   credit_.emplace(parts_.writes->CreditFor(*file_));
-  Status status;
-  for (Attempts attempts; parts_.lowering->Again(file_, &attempts);) {
-    CAIRN_ASSIGN_OR_RETURN(FileUse use, parts_.gate->Enter(file_, need, open_->caller));
-    status = RunInsideGate(purpose, work);
+  Operation op{
+      .file = file_, .caller = open_->caller, .need = {.kind = kind, .offset = around}, .credit = &*credit_};
+  return parts_.runner->Run(op, [&] {
+    Status status = RunInsideGate(purpose, work);
     if (order_.owns_lock()) order_.unlock();
-    // Also if nothing was written, so that the lease is given back.
-    if (purpose == LeaseFor::kAppending) parts_.written->Mark(file_, /*unsynced=*/false);
-    use.Leave();
-    if (credit_->is_short()) {
-      CAIRN_RETURN_IF_ERROR(credit_->Ask());
-      attempts = {};
-    } else if (status.code() != StatusCode::kLeaseLost) {
-      break;
-    }
-  }
-  return status;
+    return credit_->is_short() ? ShortOfCredit() : status;
+  });
 }
 
 Status LeasedStorage::RunInsideGate(LeaseFor purpose, const Work& work) {
@@ -109,12 +99,11 @@ Status LeasedStorage::UnderSameLease(Status status) const {
 
 Result<std::string> LeasedStorage::Read(uint64_t offset, size_t length) {
   std::string bytes(length, '\0');
-  // Under a lost lease the read would ask for an outdated stamp until it timed out.
-  const auto lost = [this] { return parts_.cache->Lease(file_->inode).tenure != lease_.tenure; };
-  const InterruptScope until_lost(lost);
-  const Result<size_t> read = file_->data->Read(offset, std::as_writable_bytes(std::span(bytes)));
-  // Cached bytes pass no chunkserver that would notice a lapse.
-  if (!parts_.session->ConfirmLeases() || lost()) return RecordLeaseEnded();
+  Result<size_t> read = size_t{0};
+  CAIRN_RETURN_IF_ERROR(parts_.runner->WhileLeased(*file_, lease_, [&] {
+    read = file_->data->Read(offset, std::as_writable_bytes(std::span(bytes)));
+    return Status::Ok();  // an error counts only if the lease has lasted
+  }));
   CAIRN_RETURN_IF_ERROR(UnderSameLease(read.status()));
   bytes.resize(*read);
   return bytes;
@@ -123,8 +112,7 @@ Result<std::string> LeasedStorage::Read(uint64_t offset, size_t length) {
 Status LeasedStorage::Submit(uint64_t offset, std::string_view bytes) {
   std::shared_lock shared(file_->write_mu, std::defer_lock);
   CAIRN_RETURN_IF_ERROR(LockInterruptibly(shared));
-  if (!credit_->Spend(offset, bytes.size()))
-    return {StatusCode::kQuotaExceeded, "no quota was granted for the records"};
+  if (!credit_->Spend(offset, bytes.size())) return ShortOfCredit();
   CAIRN_RETURN_IF_ERROR(UnderSameLease(Status::Ok()));
   CAIRN_RETURN_IF_ERROR(file_->data->WriteWhole(offset, std::as_bytes(std::span(bytes)),
                                                 WallTime(*parts_.clock), /*call=*/nullptr));

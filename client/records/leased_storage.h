@@ -27,7 +27,7 @@ class LeasedStorage final : public RecordStorage {
     WrittenFileSet* written;
     HandleTable* handles;
     LeaseGate* gate;
-    LeaseLowering* lowering;
+    LeaseRunner* runner;
     BandwidthPacer* pacer;
     SyncOps* syncs;
     WriteOps* writes;

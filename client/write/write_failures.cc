@@ -131,9 +131,8 @@ void WriteFailures::NoteDataLost() {
   const bool known = !chunks_.failed().empty();
   const std::string lost = "the lease was lost with " + std::to_string(budget_.dirty_bytes()) +
                            " buffered bytes that the write quorum had not confirmed";
-  write_error_.status = known ? Status(last_failure_.code(), last_failure_.message() + "; " + lost)
-                              : Status(StatusCode::kIoError, lost);
-  ++write_error_.number;
+  NoteLoss(known ? Status(last_failure_.code(), last_failure_.message() + "; " + lost)
+                 : Status(StatusCode::kIoError, lost));
 }
 
 }  // namespace cairn::client

@@ -33,9 +33,10 @@ class WriteFailures {
   void Note(ChunkState& chunk, const Status& status) CAIRN_REQUIRES(FileRole::kLock);
   // The lease ends with unconfirmed changes.
   void NoteDataLost() CAIRN_REQUIRES(FileRole::kLock);
-  // Confirmed changes are gone.
+  // Changes are gone for good.
   void NoteLoss(const Status& status) CAIRN_REQUIRES(FileRole::kLock) {
     ++write_error_.number;
+    ++write_error_.losses;
     write_error_.status = status;
   }
   const WriteError& last() const CAIRN_REQUIRES(FileRole::kLock) { return write_error_; }

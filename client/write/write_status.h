@@ -14,6 +14,7 @@ namespace cairn::client {
 struct WriteError {
   uint64_t number = 0;  // failures so far
   Status status;
+  uint64_t losses = 0;  // those of them that lost changes for good; after the others the data is retried
 };
 
 struct IdleSeals {

@@ -1,5 +1,5 @@
 cairn_test(client_test
-  SOURCES access_times_test.cc canary_test.cc credit_account_test.cc fake_master.cc fake_master_operations.cc file_locks_test.cc file_test.cc handover_test.cc lapse_test.cc open_file_table_test.cc permission_test.cc recall_test.cc ../records/records_test.cc round_trips_test.cc master_clock_test.cc session_test.cc stale_attributes_test.cc sync_everything_test.cc
+  SOURCES access_times_test.cc canary_test.cc credit_account_test.cc fake_master.cc fake_master_operations.cc file_lease_test.cc file_locks_test.cc file_test.cc handover_test.cc lapse_test.cc losses_test.cc open_file_table_test.cc permission_test.cc recall_test.cc ../records/records_test.cc round_trips_test.cc master_clock_test.cc session_test.cc stale_attributes_test.cc sync_everything_test.cc
   DEPS cairn_client_core
   TIMEOUT 300)
 cairn_test(client_frame_session_test

@@ -58,6 +58,7 @@ class ClientTest : public ::testing::Test {
     parts.options.max_leases = max_leases;
     parts.options.request_timeout_ms = request_timeout_ms;
     parts.options.access_times = access_times;
+    parts.options.caller_reports_losses = caller_reports_losses;
     parts.options.access_times_ms = access_times_ms;
     parts.connector = master.Connector();
     parts.listener = listener;
@@ -88,6 +89,7 @@ class ClientTest : public ::testing::Test {
   int64_t burst_gap_us = 0;
   AccessTimes access_times = AccessTimes::kNever;  // before Connect
   int64_t access_times_ms = 10'000;
+  bool caller_reports_losses = false;  // before Connect
   size_t write_back_files = ClientParts().write_back_files;  // before Connect
   ManualClock clock;
   const Clock* clock_in_use = &clock;  // before Connect

@@ -59,7 +59,7 @@ class FakeFileData final : public FileData {
   void Detach() override {
     std::lock_guard lock(mu_);
     if (dirty_) {
-      error_ = {error_.number + 1, Status(StatusCode::kIoError, "buffered data was lost with the lease")};
+      error_ = {error_.number + 1, Status(StatusCode::kIoError, "buffered data was lost with the lease"), error_.losses + 1};
     }
     dirty_ = false;
     mode_ = 0;
@@ -220,7 +220,7 @@ class FakeFileData final : public FileData {
     replicas_->Note(what, inode_);
     std::lock_guard shared(replicas_->mu);
     if (!replicas_->flush_error.ok()) {
-      error_ = {error_.number + 1, replicas_->flush_error};
+      error_ = {error_.number + 1, replicas_->flush_error, error_.losses + 1};
       dirty_ = false;
       return replicas_->flush_error;
     }

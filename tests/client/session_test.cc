@@ -147,12 +147,11 @@ TEST_F(SessionTest, ALoggedTruncationIsNotRepeatedWhenItsLeaseIsLost) {
 }
 
 TEST_F(SessionTest, ALongWriteIsRepeatedOnlyIfItLostNothingWithItsLease) {
-  const std::vector<std::byte> bytes(1 << 20);
+  const std::vector<std::byte> bytes(2 << 20);  // two pieces
   for (const bool begun : {false, true}) {
     int calls = 0;
     replicas.before_write = [&](FileData& data) {
-      if (++calls > 1) return;
-      if (begun) (void)data.Write(0, std::span(bytes).first(4096), {});
+      if (++calls != (begun ? 2 : 1)) return;
       data.Detach();
       master.ForgetSessions();
     };
