@@ -11,6 +11,7 @@ cairn_library(cairn_fuse
           options.cc path_cache.cc privileges.cc retried_paths.cc shared_mappings.cc stale_pages.cc thread_state.cc xattrs.cc
           caller_rights.cc caller_watch.cc checked_client.cc first_contact.cc request_scope.cc kernel_sizes.cc page_dropper.cc reply_watch.cc size_probe.cc copy_ups.cc exit_watchers.cc file_handles.cc write_order.cc
           request_gate.cc restarter.cc succession.cc append_calls.cc served_write.cc thread_calls.cc hidden_callers.cc remount.cc
+          calling_process.cc loss_marks.cc loss_reports.cc
   DEPS cairn_client_base cairn_client_convert cairn_daemon cairn_json_names cairn_metrics cairn_mountpoint cairn_net cairn_proto nlohmann_json::nlohmann_json PkgConfig::fuse3 Threads::Threads)
 
 cairn_daemon(cairn-mount SOURCES main.cc DEPS cairn_fuse cairn_client cairn_command_pages cairn_metrics_endpoint)

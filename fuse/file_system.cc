@@ -92,6 +92,7 @@ struct stat FileSystem::StatOf(const client::Attributes& attr, fuse_ino_t ino) c
 
 void FileSystem::SetClient(client::Client& client, InodeId root) {
   client_ = &client;
+  losses_.SetClient(&client);
   options_.root = root;
   interrupted_locks_ = std::make_unique<InterruptedLocks>(client);
   retried_paths_ = std::make_unique<RetriedPaths>(client);
@@ -182,6 +183,7 @@ void FileSystem::Export(proto::KernelHandover* record) {
   gate_.Export(record);
   bound_files_.Export(record);
   copy_ups_.Export(record);
+  losses_.Export(record);
   shared_mappings_.Export(record);
   stale_pages_.Export(record);
   sizes_.Export(record);
@@ -192,6 +194,7 @@ void FileSystem::Import(const proto::KernelHandover& record) {
   gate_.Import(record);
   bound_files_.Import(record);
   copy_ups_.Import(record);
+  losses_.Import(record);
   shared_mappings_.Import(record);
   stale_pages_.Import(record);
   sizes_.Import(record);

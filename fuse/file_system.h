@@ -29,6 +29,7 @@
 #include "fuse/kernel_retries.h"
 #include "fuse/kernel_sizes.h"
 #include "fuse/lookup_counts.h"
+#include "fuse/loss_reports.h"
 #include "fuse/request_gate.h"
 #include "fuse/request_scope.h"
 #include "fuse/requests_in_progress.h"
@@ -60,6 +61,7 @@ class FileSystem {
         options_(options),
         clock_(clock),
         errors_(clock),
+        losses_(clock),
         requests_(clock, metrics),
         calls_(clock),
         shared_mappings_(kernel_cache),
@@ -91,6 +93,7 @@ class FileSystem {
   BoundFiles& bound_files() { return bound_files_; }
   CopyUps& copy_ups() { return copy_ups_; }
   ErrorLog& errors() { return errors_; }
+  LossReports& losses() { return losses_; }
   LookupCounts& counts() { return kernel_cache_.counts(); }
   KernelCache& kernel_cache() { return kernel_cache_; }
   RequestsInProgress& requests() { return requests_; }
@@ -152,6 +155,7 @@ class FileSystem {
   std::atomic<int64_t> waits_end_ns_{INT64_MAX};
   CopyUps copy_ups_{*this};
   ErrorLog errors_;
+  LossReports losses_;
   std::atomic<bool> direct_drops_pages_{false};
   RequestsInProgress requests_;
   CallRecorder calls_;
@@ -171,7 +175,8 @@ FileSystem& FileSystemOf(fuse_req_t req);
 // fuse_file_info::fh of a file is the client's handle, with two marks: the kernel was told to go past its pages; it was opened to append.
 inline constexpr uint64_t kPastPages = uint64_t{1} << 63;
 inline constexpr uint64_t kToAppend = uint64_t{1} << 62;
-inline client::Handle HandleOf(const fuse_file_info* file) { return static_cast<client::Handle>(file->fh & ~(kPastPages | kToAppend)); }
+inline client::Handle HandleOf(uint64_t fh) { return static_cast<client::Handle>(fh & ~(kPastPages | kToAppend)); }
+inline client::Handle HandleOf(const fuse_file_info* file) { return HandleOf(file->fh); }
 // Who asks, with ids of the cluster.
 client::Caller CallerOf(fuse_req_t req);
 // The same for what is made in their name; an error when it would have no owner.

@@ -164,6 +164,8 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
 struct WriteAnswer {
   fuse_req_t req;
   InodeId inode;
+  client::Handle handle;
+  bool writes_back;
   size_t size;
   bool direct;
   std::shared_ptr<StalePages::Write> past_pages;
@@ -182,6 +184,11 @@ struct WriteAnswer {
       return true;
     }
     fs.sizes().FailExtension(inode, extension);
+    if (writes_back) {
+      for (const uint64_t mappable : fs.shared_mappings().HandlesOf(inode)) fs.losses().OnPageRefused(HandleOf(mappable), written);
+    } else {
+      (void)fs.losses().AtWrite(handle);  // the program's next attempt does not fail for the same loss
+    }
     // So that the program's next attempt works.
     if (stale_size) (void)fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, KernelSizes::Purpose::kStat, AttributesFor(req, inode));
     fs.ReplyError(req, "write", inode, written);
@@ -220,11 +227,13 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   Status ready = ordered && file->writepage == 0 ? fs.write_order().AwaitTurn(*ServedPiece()) : Status::Ok();
   const bool may_append = fs.sizes().MayBeAppend(inode, extension);
   fs.sizes().BeginExtension(inode, extension, flags.direct ? bytes.first(0) : bytes);  // a direct write may outlive its buffer
-  const WriteAnswer answer{req, inode, size,
+  const WriteAnswer answer{req, inode, HandleOf(file), file->writepage != 0, size,
                            flags.direct,
                            past_pages ? std::make_shared<StalePages::Write>(fs.stale_pages(), inode, at, end) : nullptr, extension};
   if (past_pages && (file->fh & kPastPages) != 0 && !fs.direct_drops_pages()) fs.sizes().DropPagesBeforeWrite(inode, at, at + size);
   const client::Caller caller = CallerOf(req);
+  // A page that is refused is lost as well, and no program waits for its answer.
+  if (ready.ok() && file->writepage == 0) ready = fs.losses().AtWrite(HandleOf(file));
   if (ready.ok()) ready = DropPrivileges(fs, caller, inode, WriteDropsSetId());
   if (ready.ok()) ready = AwaitWriteTurn(fs, caller, inode, flags);
   const WriteOrder::Piece* append = flags.append ? ServedPiece() : nullptr;
@@ -260,8 +269,9 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
 void Flush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   RequestScope scope(req);
-  const auto answer = [&fs, req, inode = fs.ToInode(ino)](const Status& status, bool /*may_wait*/) {
-    fs.ReplyStatus(req, "close", inode, status);
+  const auto answer = [&fs, req, inode = fs.ToInode(ino), handle = HandleOf(file)](const Status& status, bool may_wait) {
+    if (!may_wait && fs.losses().Any(handle)) return false;
+    fs.ReplyStatus(req, "close", inode, may_wait ? fs.losses().AtClose(handle, fuse_req_ctx(req)->pid, status) : status);
     return true;
   };
   fs.append_calls().Closing(fs.ToInode(ino), fuse_req_ctx(req)->pid);
@@ -281,13 +291,15 @@ void Release(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   const client::InterruptScope limit([&fs, until_ns = fs.NowNanos() + kUnobservedCloseNanos] { return fs.WaitsEnded() || fs.NowNanos() >= until_ns; });
   Unset(fs, fs.ToInode(ino), file);
   fs.client().ReleaseHandleLocks(HandleOf(file), file->flock_release ? file->lock_owner : 0);
-  fs.ReplyStatus(req, "release", fs.ToInode(ino), fs.client().Close(HandleOf(file)));
+  const Status unheard = fs.losses().AtRelease(HandleOf(file));  // for the log
+  const Status closed = fs.client().Close(HandleOf(file));
+  fs.ReplyStatus(req, "release", fs.ToInode(ino), unheard.ok() ? closed : unheard);
 }
 
 void Fsync(fuse_req_t req, fuse_ino_t ino, int data_only, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
-  const Status status = fs.client().Fsync(HandleOf(file), data_only != 0);
+  const Status status = fs.losses().AtSync(HandleOf(file), fuse_req_ctx(req)->pid, fs.client().Fsync(HandleOf(file), data_only != 0));
   if (status.ok()) fs.errors().Clear(fs.ToInode(ino));
   fs.ReplyStatus(req, "fsync", fs.ToInode(ino), status);
 }
@@ -313,6 +325,7 @@ void Fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t len
   Status status = mode == FALLOC_FL_KEEP_SIZE ? Status::Ok() : DropPrivileges(fs, CallerOf(req), inode);
   if (status.ok() && (mode & ~(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE)) == 0)
     status = fs.client().CheckQuota(HandleOf(file), from, bytes);
+  if (status.ok() && (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0) status = fs.losses().AtWrite(HandleOf(file));
   if (!status.ok()) return fs.ReplyError(req, "fallocate", inode, status);
   switch (mode) {
     case 0:
@@ -373,10 +386,12 @@ void CopyFileRange(fuse_req_t req, fuse_ino_t ino_in, off_t from, fuse_file_info
     fuse_reply_err(req, EOPNOTSUPP);
     return;
   }
-  if (const Status dropped = DropPrivileges(fs, CallerOf(req), fs.ToInode(ino_out)); !dropped.ok())
-    return fs.ReplyError(req, "copy_file_range", fs.ToInode(ino_out), dropped);
+  Status ready = fs.losses().AtWrite(HandleOf(out));
+  if (ready.ok()) ready = DropPrivileges(fs, CallerOf(req), fs.ToInode(ino_out));
+  if (!ready.ok()) return fs.ReplyError(req, "copy_file_range", fs.ToInode(ino_out), ready);
   const auto copied = fs.client().CopyRange(HandleOf(in), static_cast<uint64_t>(from), HandleOf(out),
                                             static_cast<uint64_t>(to), std::min<size_t>(length, kMaxCopyBytes));
+  if (!copied.ok()) (void)fs.losses().AtWrite(HandleOf(out));  // as after a write
   if (!copied.ok()) return fs.ReplyError(req, "copy_file_range", fs.ToInode(ino_in), copied.status());
   const auto at = static_cast<uint64_t>(to);
   const auto pending = fs.sizes().EndExtension({fs.ToInode(ino_out), fuse_req_ctx(req)->pid}, {.offset = at, .end = *copied == 0 ? 0 : at + *copied});

@@ -87,6 +87,7 @@ int Fail(const Flags& flags, const Status& status) {
 
 client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& flags) {
   client::ClientOptions options;
+  options.caller_reports_losses = true;
   options.masters = mount.masters;
   options.identity = mount.identity;
   char host[256] = "";

@@ -118,6 +118,15 @@ void SharedMappings::Released(uint64_t handle) {
   handles_.erase(it);
 }
 
+std::vector<uint64_t> SharedMappings::HandlesOf(InodeId inode) {
+  const std::lock_guard lock(mu_);
+  std::vector<uint64_t> found;
+  for (const auto& [handle, of] : handles_) {
+    if (of == inode) found.push_back(handle);
+  }
+  return found;
+}
+
 void SharedMappings::Filled(InodeId inode) {
   const std::lock_guard lock(mu_);
   if (const auto open = open_.find(inode); open != open_.end()) open->second.budget.Filled();

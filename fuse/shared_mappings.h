@@ -25,6 +25,7 @@
 #include <mutex>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "fuse/helper_threads.h"
 #include "fuse/kernel_cache.h"
@@ -57,6 +58,8 @@ class SharedMappings {
   // A file was opened for reading and writing through the kernel's pages; Released: for any handle.
   void Opened(InodeId inode, uint64_t handle);
   void Released(uint64_t handle);
+  // The handles of the file that were noted so.
+  std::vector<uint64_t> HandlesOf(InodeId inode);
   // A read or write went through the kernel's pages.
   void Filled(InodeId inode);
   // Calls `then` once: at once when nobody can map the file so, or `thread`'s process has no such mapping.

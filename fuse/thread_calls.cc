@@ -34,6 +34,8 @@ CurrentCall ParseCurrentCall(const std::string& text) {
   std::istringstream fields(text);
   int64_t number = 0;
   if (!(fields >> number)) return {};
+  if (uint64_t fd = 0; number == SYS_close && fields >> std::hex >> fd)
+    return {.kind = CurrentCall::Kind::kOther, .fd = static_cast<int>(fd), .closes = true};
   if (std::ranges::count(kWrites, number) == 0) {
     if (std::ranges::count(kWritesOnI386OrArm, number) != 0) return {};
     return {.kind = CurrentCall::Kind::kOther,

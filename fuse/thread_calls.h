@@ -29,9 +29,10 @@ struct CurrentCall {
   };
   Kind kind = Kind::kHidden;
   uint32_t write_flags = 0;  // RWF_*
-  int fd = -1;               // of pwritev2
+  int fd = -1;               // of pwritev2 or close
   bool truncates = false;    // ftruncate
   bool submits = false;      // io_submit
+  bool closes = false;       // close
 };
 
 // Parse /proc/TID/syscall, and `syscw` of /proc/TID/io, as described in proc(5).

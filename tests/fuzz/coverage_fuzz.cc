@@ -42,6 +42,7 @@
 #include "common/wire/local_reads.h"
 #include "common/wire/messages.h"
 #include "common/wire/relay.h"
+#include "fuse/calling_process.h"
 #include "fuse/options.h"
 #include "fuse/thread_calls.h"
 #include "fuse/thread_state.h"
@@ -177,6 +178,7 @@ auto ParseEtcdList(const std::string& text) { return master::ParseEtcdEndpoints(
 auto ParseMode(const std::string& text) { return cli::ParseMode(text, 0644, false, 022); }
 Result<fuse::ThreadState> ParseThreadState(const std::string& text) { return fuse::ParseThreadState(text); }
 Result<fuse::CurrentCall> ParseCurrentCall(const std::string& text) { return fuse::ParseCurrentCall(text); }
+Result<bool> ParseProcess(const std::string& text) { return fuse::ParseProcessStatus(text).has_program != fuse::ParseStartTicks(text).has_value(); }
 Result<uint64_t> ParseFinishedWrites(const std::string& text) { return fuse::ParseFinishedWrites(text).value_or(0); }
 Result<bool> ParseCredentials(const std::string& text) {
   return !client::ParseMappedIds(text).empty() || client::ParseThreadCredentials(text).has_value();
@@ -302,6 +304,7 @@ constexpr Decoder kDecoders[] = {
     Tail,
     EditedConfig,
     EditedFstab,
+    Text<&ParseProcess>,
 };
 
 void Try(std::span<const std::byte> input) {
