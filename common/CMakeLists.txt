@@ -5,7 +5,7 @@ cairn_library(cairn_common
 
 # Logging and process life of the daemons. spdlog is seen only by log.cc.
 cairn_library(cairn_daemon
-  SOURCES daemon.cc log.cc mount_guard.cc mount_watch.cc readiness.cc wrong_owner.cc
+  SOURCES daemon.cc log.cc mount_guard.cc mount_identity.cc mount_watch.cc readiness.cc wrong_owner.cc
   DEPS cairn_common fmt::fmt)
 target_link_libraries(cairn_daemon PRIVATE spdlog::spdlog)
 

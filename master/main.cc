@@ -19,6 +19,7 @@
 #include "common/memory_limit.h"
 #include "common/private_files.h"
 #include "common/mount_guard.h"
+#include "common/mount_identity.h"
 #include "common/mount_watch.h"
 #include "common/net/address.h"
 #include "common/readiness.h"
@@ -401,7 +402,10 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
   const cairn::Uuid cluster = (*store)->cluster();
   auto& group = flags.server.group;
   group.store = store_options;
-  const Status usable = group.enabled() ? cairn::master::PrepareMigration(store->get(), cairn::BootIdentity())
+  const auto mount_id = cairn::MountIdentity(store_directory);
+  if (!mount_id.ok()) return Fail(flags, mount_id.status());
+  flags.server.mount_id = *mount_id;
+  const Status usable = group.enabled() ? cairn::master::PrepareMigration(store->get(), cairn::BootIdentity(), *mount_id)
                                         : cairn::master::CheckMayServeAlone(**store);
   if (!usable.ok()) return Fail(flags, usable);
 

@@ -54,6 +54,7 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   to->set_reserve_bytes(disk.usage.reserve_bytes);
   to->set_chunks(disk.usage.chunks);
   to->set_amnesic(disk.amnesic);
+  to->set_intact(disk.amnesic && !disk.lost_writes);
   to->set_failed(!disk.failure.ok());
   to->set_read_only(disk.read_only);
   if (!disk.failure.ok()) to->set_problem(EscapeInvalidUtf8(disk.failure.message()));

@@ -153,15 +153,13 @@ Status DiskTable::SetEpochFloor(Epoch floor) const {
     if (store->failed() || !store->amnesic()) continue;
     CAIRN_RETURN_IF_ERROR(
         store->SetEpochFloor(floor).WithContext("recording the minimum epoch in " + directory));
-    CAIRN_LOG(Warning, "{} may have lost unsynced writes: its replicas refuse epochs below {}", directory,
-              floor.value());
+    CAIRN_LOG(Warning, "{}: its replicas refuse epochs below {}", directory, floor.value());
   }
   return Status::Ok();
 }
 
 Status DiskTable::Distrust(const std::string& why) const {
-  CAIRN_LOG(Warning,
-            "{}: chunks that this server held may be missing; its disks are treated as after a power cut",
+  CAIRN_LOG(Warning, "{}: chunks that this server held may be missing; its disks need a new minimum epoch",
             why);
   for (const StorePtr& store : stores()) {
     if (!store->failed() && !store->amnesic()) CAIRN_RETURN_IF_ERROR(store->SetAmnesic());
@@ -194,6 +192,7 @@ std::vector<DiskStatus> DiskTable::States() const {
     if (const StorePtr store = StoreAt(disk)) {
       state.disk = store->identity().disk;
       state.amnesic = store->amnesic();
+      state.lost_writes = store->lost_writes();
       state.read_only = !state.failure.ok() && store->read_only();
       state.hung_ms = store->hung_ms();
       state.probe_us = store->probe_us();

@@ -44,6 +44,7 @@ struct DiskStatus {
   Uuid disk;
   StoreUsage usage;
   bool amnesic = false;
+  bool lost_writes = false;
   Status failure;
   bool draining = false;
   std::string drain_note;  // what keeps its last chunks there

@@ -154,9 +154,11 @@ class ChunkStore {
   virtual const DiskIdentity& identity() const = 0;
   // First join: records cluster and server durably. kWrongCluster if others are recorded.
   virtual Status SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) = 0;
-  // The disk may have forgotten acknowledged mutations: its machine booted uncleanly since the store was last
-  // open, or writeback failed, or the owner says so. Cleared by SetEpochFloor (the master now knows).
+  // The disk may have forgotten acknowledged mutations: its file system did not stay mounted after an unclean
+  // stop, or writeback failed, or the owner says so. Cleared by SetEpochFloor (the master now knows).
   virtual bool amnesic() const = 0;
+  // Amnesic, and not only because the owner says so.
+  virtual bool lost_writes() const { return amnesic(); }
   // What is absent here may not have been: another disk of the server, which might hold it, cannot be read.
   virtual Status SetAmnesic() = 0;
   virtual Status SetEpochFloor(

@@ -41,7 +41,9 @@ std::string HexCrc(const std::string& text) {
 Status WriteFields(const std::string& directory, const char* name, const Fields& fields, StoreEnv* env) {
   const std::string path = directory + "/" + name;
   std::string text;
-  for (const auto& [key, value] : fields) text += key + " " + value + "\n";
+  for (const auto& [key, value] : fields) {
+    if (!value.empty()) text += key + " " + value + "\n";  // a reader would take the next key for the value
+  }
   text += "crc " + HexCrc(text) + "\n";
   ReplaceFileOptions options;
   options.temporary = {".tmp", 0640};
@@ -159,6 +161,8 @@ Result<DiskState> ReadState(const std::string& directory) {
       !ParseFlag(fields, "rebuild_index", &state.rebuild_index)) {
     return Incomplete(directory, kState);
   }
+  if (const auto mount = fields.find("mount"); mount != fields.end()) state.mount = mount->second;
+  state.intact = ParseNumber<int>(fields, "intact") != 0;
   if (const auto listed = fields.find("segments"); listed != fields.end()) {
     auto segments = ParseSegmentList(listed->second);
     if (!segments) return Status(StatusCode::kCorrupt, directory + "/" + kState + " has a malformed list of segments");
@@ -179,8 +183,10 @@ Status WriteState(const std::string& directory, const DiskState& state, StoreEnv
   return WriteFields(directory, kState,
                      {{"cairn-state", std::to_string(kStoreFormatVersion)},
                       {"boot", state.boot.ToString()},
+                      {"mount", state.mount},
                       {"clean", state.clean ? "1" : "0"},
                       {"amnesic", state.amnesic ? "1" : "0"},
+                      {"intact", state.intact ? "1" : "0"},
                       {"rebuild_index", state.rebuild_index ? "1" : "0"},
                       {"segments", FormatSegmentList(state.segments)},
                       {"scrub_started", std::to_string(state.scrub.started_unix_ms)},

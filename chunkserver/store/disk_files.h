@@ -19,8 +19,10 @@ inline constexpr uint32_t kSharingFormatVersion = 3;
 
 struct DiskState {
   Uuid boot;             // of the machine when the store was opened
+  std::string mount;     // MountIdentity at that time; empty: an older version wrote the file
   bool clean = false;    // everything was synced at the last close
   bool amnesic = false;  // stays until the master knows
+  bool intact = false;   // amnesic, but it has lost nothing itself; older versions drop it
   bool rebuild_index = false;
   ScrubRecord scrub;  // older versions leave it out, and forget it
   std::set<uint32_t> segments;  // files that must exist; the newest may not be listed yet. Older versions drop the list

@@ -136,10 +136,10 @@ Status LogChunkStore::Start(LastStop stop, const ReplayFindings& findings, const
   }
   CAIRN_RETURN_IF_ERROR(losses_.CheckSegmentsAtStart());
 
-  if (amnesic()) {
+  if (lost_writes()) {
     CAIRN_LOG(
         Warning,
-        "{}: the disk may have lost unsynced writes in a loss of power or an I/O error; "
+        "{}: the disk may have lost unsynced writes in a loss of power, an unmount or an I/O error; "
         "the master is told",
         options_.directory);
   }

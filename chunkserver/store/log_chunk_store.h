@@ -46,6 +46,7 @@ class LogChunkStore final : public ChunkStore {
   }
   bool amnesic() const override { return directory_.amnesic(); }
   Epoch epoch_floor() const override { return index_->epoch_floor(); }
+  bool lost_writes() const override { return directory_.lost_writes(); }
   Status SetAmnesic() override { return directory_.SetAmnesic(); }
   Status SetEpochFloor(Epoch floor) override;
   bool failed() const override { return directory_.health().failed(); }

@@ -21,7 +21,7 @@ constexpr LogPosition kEverything{std::numeric_limits<uint32_t>::max(), std::num
 }  // namespace
 
 void LogReplayer::NoteLostRecords(uint32_t number) {
-  directory_.NoteAmnesia();
+  directory_.NoteLostWrites();
   findings_.lost_records = true;
   findings_.hole = number;
 }

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "common/log.h"
+#include "common/mount_identity.h"
 
 namespace cairn::chunkserver {
 
@@ -52,11 +53,13 @@ Status StoreDirectory::LoadIdentity() {
 
 Result<LastStop> StoreDirectory::BeginRun(Contents contents) {
   const Uuid boot = env_->BootId();
+  CAIRN_ASSIGN_OR_RETURN(const std::string mount, MountIdentity(options_.directory));
   DiskState left;
   LastStop stop = LastStop::kClean;
   if (auto read = ReadState(options_.directory); read.ok()) {
     left = *read;
-    if (!left.clean) stop = boot && left.boot == boot ? LastStop::kProcessCrash : LastStop::kPowerLoss;
+    const bool cache_kept = boot && left.boot == boot && (left.mount.empty() || left.mount == mount);
+    if (!left.clean) stop = cache_kept ? LastStop::kProcessCrash : LastStop::kPowerLoss;
   } else if (read.code() == StatusCode::kNotFound || read.code() == StatusCode::kCorrupt) {
     // Without knowing how it was left, nothing that is not provably synced is trusted.
     if (!fresh_) stop = LastStop::kPowerLoss;
@@ -78,9 +81,11 @@ Result<LastStop> StoreDirectory::BeginRun(Contents contents) {
   DiskState state;
   // If this run dies before the replay ends, the next one must still see the power cut.
   state.boot = stop == LastStop::kPowerLoss ? Uuid{} : boot;
+  state.mount = mount;
   state.clean = false;
-  state.amnesic =
-      left.amnesic || (stop == LastStop::kPowerLoss && options_.rules.Hold(StoreRule::kPowerLossIsTold));
+  lost_writes_ = (left.amnesic && !left.intact) ||
+                 (stop == LastStop::kPowerLoss && options_.rules.Hold(StoreRule::kPowerLossIsTold));
+  state.amnesic = left.amnesic || lost_writes_;
   state.rebuild_index = left.rebuild_index;
   state.scrub = left.scrub;
   state.segments = left.segments;
@@ -138,6 +143,7 @@ Status StoreDirectory::UpdateState(const std::function<void(DiskState*)>& change
   const MutexLock lock(mu_);
   DiskState next = disk_state_;
   change(&next);
+  next.intact = next.amnesic && !lost_writes_;
   Status written = WriteState(options_.directory, next, env_);
   if (written.code() == StatusCode::kNoSpace && spare_.Give())
     written = WriteState(options_.directory, next, env_);
@@ -170,6 +176,7 @@ Status StoreDirectory::ClearAmnesic() {
     if (health_.failed()) return;
     state->amnesic = false;
     amnesic_ = false;
+    lost_writes_ = false;
   }));
   return CheckWritable();
 }
@@ -187,14 +194,14 @@ Status StoreDirectory::CheckTrusted() const {
 
 void StoreDirectory::OnDiskFailure(const Status& error) {
   CAIRN_LOG(Error, "{}: the disk failed: {}", options_.directory, error.message());
-  amnesic_ = true;
+  NoteLostWrites();
   if (opened_read_only_) return;
   // The page cache may hold less than was acknowledged; the next start must know, if the disk still takes the
   // note.
   const Status saved = UpdateState([&](DiskState* state) {
     state->boot = Uuid{};
     state->amnesic = true;
-    amnesic_ = true;
+    NoteLostWrites();
   });
   if (!saved.ok()) {
     CAIRN_LOG(Error, "{}: the failure could not be recorded: {}", options_.directory, saved.ToString());

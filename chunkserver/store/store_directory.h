@@ -47,7 +47,8 @@ class StoreDirectory {
   Status SetScrubRecord(const ScrubRecord& record);
 
   bool amnesic() const { return amnesic_.load(std::memory_order_acquire); }
-  void NoteAmnesia() { amnesic_ = true; }  // in memory only
+  bool lost_writes() const { return lost_writes_; }
+  void NoteLostWrites() { amnesic_ = lost_writes_ = true; }  // in memory only
   Status SetAmnesic();
   Status ClearAmnesic();
   Status CheckTrusted() const;
@@ -71,6 +72,7 @@ class StoreDirectory {
   DiskIdentity identity_;                                    // after Open, changed only by SetIdentity
   bool format_raised_ CAIRN_GUARDED_BY(write_lock) = false;  // since Open
   std::atomic<bool> amnesic_{false};
+  std::atomic<bool> lost_writes_{false};  // why it is amnesic, unless only SetAmnesic made it so
 
   mutable Mutex mu_;
   DiskState disk_state_ CAIRN_GUARDED_BY(mu_);

@@ -340,8 +340,9 @@ std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(ChunkId chunk) {
   if (silent.empty() && certain == heard) return std::nullopt;
   const bool waited_enough = deps_.time.now() - since_ns >= deps_.options.write_timeout_ms * kNanosPerMilli;
   if (certain >= needed || (heard >= needed && waited_enough)) return Decide(chunk, *record);
-  return Doubt{"the master lost power, and " + silent + " did not say yet whether chunk " + ToString(chunk) +
-                   " was written to right before that; start it, or say that it is lost: cairn server remove",
+  const std::string cause = std::ranges::any_of(epochs_, IsRestored) ? "a backup was restored" : "the master lost power";
+  return Doubt{cause + ", and " + silent + " did not say yet whether chunk " + ToString(chunk) +
+                   " has writes that the master does not know; start it, or say that it is lost: cairn server remove",
                since_ns};
 }
 
@@ -486,7 +487,7 @@ void ForgottenWrites::Tick() {
   deciding_.clear();
   answered_early_.clear();
   Store();
-  CAIRN_LOG(Info, "all chunkservers have reported the writes from before the master's power cut");
+  CAIRN_LOG(Info, "all chunkservers have reported the writes that the master may have forgotten");
 }
 
 void ForgottenWrites::Resolve(ChunkId chunk, const proto::ChunkRecord& record, ServerId ahead, Newer* newer) {

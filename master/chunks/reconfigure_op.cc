@@ -520,6 +520,12 @@ void ReconfigureOp::Perform(replication::ReconfigureAction action) {
 // A read-only disk records no promise. In its place stands the epoch floor that the disk gets before it takes a write again, which is
 // certain once its failure is durably in the roster.
 void ReconfigureOp::OnFenced(ServerId server, const CommandOutcome& outcome) {
+  const replication::ReplicaInfo& has = outcome.info;
+  const Epoch old = procedure_->input().old.epoch;
+  const bool may_have_had = has.accepted == Stamp{} && has.amnesic && (!has.floor || *has.floor > old);
+  // A new disk raises the floor too, and takes nothing away.
+  if (has.read_only || (may_have_had && (deps_.servers.Find(server)->lost_disk() || DiskLeftSince(deps_.meta, server, old))))
+    forgetful_.insert(server);
   if (!outcome.info.read_only || outcome.info.corrupt) {
     read_only_.erase(server);
     procedure_->OnFenceReply(server, outcome.status, outcome.info);
@@ -562,6 +568,7 @@ void ReconfigureOp::OnActivate(const replication::Activate& activate) {
   *order->mutable_base() = ToProto(activate.config.base);
   order->set_length(activate.length);
   for (ServerId carrier : activate.carriers) order->add_carriers(carrier.value());
+  for (ServerId member : forgetful_) order->add_forgetful(member.value());
   order->set_sealed(activate.sealed);
   if (allocated_.first == activate.stamp) order->set_allocated_bytes(allocated_.second);
   // Replicas newer than a sealed record have had a writer that the record knows nothing of (a loss of power

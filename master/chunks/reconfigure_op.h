@@ -79,6 +79,7 @@ class ReconfigureOp final : public Operation {
   std::unique_ptr<replication::Reconfiguration> procedure_;
   std::set<ServerId> concerned_;  // by any attempt
   std::set<ServerId> corrupt_;    // began with bad blocks
+  std::set<ServerId> forgetful_;  // as ActivateConfigurationCmd.forgetful; of all attempts, since one may have given them a copy
   std::map<ServerId, replication::ReplicaInfo> read_only_;  // answers that this attempt has not needed yet
   std::pair<Stamp, uint64_t> allocated_;  // the bytes without holes of a member that began there
   std::optional<std::vector<ServerId>> given_up_;  // down when the loss was accepted

@@ -81,6 +81,15 @@ Status CheckAdoptions(const MetaReader& meta, const ServerRegistry& servers, con
   return Status::Ok();
 }
 
+// False if the server only needs an epoch floor because a disk has come or gone. A failed disk is amnesic at
+// every registration, and counts once it works again. Each chunk's recovery sees what such disks have taken.
+bool LostUnsyncedWrites(const proto::Register& request, const proto::RegisterReply& reply) {
+  return std::ranges::any_of(request.disks(), [&](const proto::DiskInfo& disk) {
+    const bool works_again = std::ranges::count(reply.missing_disks(), disk.disk_uuid()) != 0;
+    return !disk.failed() && (works_again || (disk.amnesic() && !disk.intact()));
+  });
+}
+
 void NoteTwin(ServerInfo& server, const proto::Register& request, int64_t now_ns) {
   ServerInfo::Twin& twin = server.twin;
   twin.where = request.data_address() + " on host " + request.host_name();
@@ -184,7 +193,8 @@ void ServerMembership::OnRegister(const std::shared_ptr<ServerChannel>& channel,
   reply->set_disks_adopted(adopts);
   deps_.witnesses.OnRegistered(request);
   deps_.audit.OnRegistered(id);
-  if (!is_new) deps_.power_cuts.OnRegistered(id, Epoch(reply->epoch_floor()));
+  if (!is_new)
+    deps_.power_cuts.OnRegistered(id, Epoch(LostUnsyncedWrites(request, *reply) ? reply->epoch_floor() : 0));
   deps_.repair.OnServerUp();
   // Once it has the reply, a server stops telling of its power cut or of a disk's former owner.
   if (adopts || (!is_new && reply->epoch_floor() != 0)) deps_.pipeline.SyncRound();

@@ -104,21 +104,28 @@ void LocalLog::BeginTerm(MetaTxn* batch) {
   flight_.reset();
   const std::string& boot = options_.boot_id;
   const auto known_whole = batch->Get(Family::kMeta, kTailBootKey);
-  const bool stopped_whole = known_whole == kStoppedWhole;
-  if (stopped_whole) batch->Put(Family::kMeta, kTailBootKey, boot);
-  const bool power_lost = !options_.sync_always && !stopped_whole && (boot.empty() || known_whole != boot);
-  tail_may_be_missing_ = power_lost || known_whole == kRestored;
+  const bool same_mount =
+      batch->Get(Family::kMeta, kTailMountKey).value_or(options_.mount_id) == options_.mount_id;
+  const bool whole = known_whole == kStoppedWhole || (!boot.empty() && known_whole == boot && same_mount);
+  if (whole) NoteWhole(batch);
+  tail_may_be_missing_ = (!whole && !options_.sync_always) || known_whole == kRestored;
+}
+
+void LocalLog::NoteWhole(MetaTxn* batch) const {
+  batch->Put(Family::kMeta, kTailBootKey, options_.boot_id);
+  batch->Put(Family::kMeta, kTailMountKey, options_.mount_id);
 }
 
 void LocalLog::TailRecovered(MetaTxn* batch) {
-  if (std::exchange(tail_may_be_missing_, false)) batch->Put(Family::kMeta, kTailBootKey, options_.boot_id);
+  if (std::exchange(tail_may_be_missing_, false)) NoteWhole(batch);
 }
 
 Status LocalLog::Close() {
   if (!tail_may_be_missing_) {
     MetaTxn txn(store_.Latest());
     txn.Put(Family::kMeta, kTailBootKey, kStoppedWhole);
-    (void)store_.Commit(&txn);  // without it the next start is as after a loss of power
+    txn.Delete(Family::kMeta, kTailMountKey);  // an older version would leave it beside its own boot id
+    (void)store_.Commit(&txn);                 // without it the next start is as after a loss of power
   }
   return Sync();
 }

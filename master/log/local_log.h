@@ -1,7 +1,8 @@
 // The log of a single master: the write-ahead log of its own store.
 //
 // Batches are synced some time after their commit (log_syncer.h), so a loss of power can take the last ones.
-// The log detects that by the machine's boot id; clients then replay what they kept (sessions/log_tail.h).
+// So can an unmount. The log detects both by the machine's boot id and the identity of the mounted file
+// system; clients then replay what they kept (sessions/log_tail.h).
 //
 // Thread-safety: as MetadataLog; PublishDurable may be called from any thread.
 #pragma once
@@ -26,12 +27,15 @@ inline constexpr std::string_view kTailBootKey = "master/tail_boot";
 inline constexpr std::string_view kStoppedWhole = "stopped whole";
 // In a restored backup: what came after it is missing, however the log is synced.
 inline constexpr std::string_view kRestored = "restored";
+// Beside a boot id: the MountIdentity of the store. Absent if an older version wrote that boot id.
+inline constexpr std::string_view kTailMountKey = "master/tail_mount";
 
 class LocalLog final : public MetadataLog {
  public:
   struct Options {
     bool sync_always = false;  // every Append waits for the disk
     std::string boot_id;       // empty: unknown, so every unclean stop counts as a loss of power
+    std::string mount_id;      // MountIdentity of the store
   };
   // Starts `write` on another thread, and returns a function that waits for its end.
   using Writer = std::function<std::function<void()>(std::function<void()> write)>;
@@ -66,6 +70,7 @@ class LocalLog final : public MetadataLog {
 
   // On the core thread or the writer's.
   Status Write(MetaTxn* batch);
+  void NoteWhole(MetaTxn* batch) const;
 
   MetaStore& store_;
   const Options options_;

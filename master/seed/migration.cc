@@ -241,7 +241,7 @@ Status CheckMayServeAlone(const MetaStore& store) {
           "back to one master, stop all of them and run `cairn-master --data DIR --etcd ... --leave-etcd`"};
 }
 
-Status PrepareMigration(MetaStore* store, const std::string& boot_id) {
+Status PrepareMigration(MetaStore* store, const std::string& boot_id, const std::string& mount_id) {
   MetaTxn txn(store->Latest());
   if (IsReplicated(txn) || !IsInitialized(txn)) return txn.status();
   if (FeatureLevel(txn) < kReplicatedFeatureLevel) {
@@ -252,9 +252,10 @@ Status PrepareMigration(MetaStore* store, const std::string& boot_id) {
                     kReplicatedFeatureLevel, FeatureLevel(txn))};
   }
   // A boot id means nothing on the other masters' machines, so the verdict replaces it.
-  LocalLog log(store, {.boot_id = boot_id});
+  LocalLog log(store, {.boot_id = boot_id, .mount_id = mount_id});
   log.BeginTerm(&txn);
   txn.Put(Family::kMeta, kTailBootKey, log.tail_may_be_missing() ? kRestored : kStoppedWhole);
+  txn.Delete(Family::kMeta, kTailMountKey);
   return CommitDurably(store, &txn);
 }
 

@@ -20,7 +20,7 @@ Status CheckMayServeAlone(const MetaStore& store);
 
 // At a start with etcd. For a single master's store, checks the feature level and records whether a power cut
 // may have taken the tail of its log. Leaves other stores alone.
-Status PrepareMigration(MetaStore* store, const std::string& boot_id);
+Status PrepareMigration(MetaStore* store, const std::string& boot_id, const std::string& mount_id = {});
 
 // These three work on the store of a stopped master, and return a report for the administrator.
 Result<std::string> DescribeStore(const std::string& store_directory);

@@ -42,6 +42,7 @@ struct MasterServerOptions {
   console::ConsoleOptions console;
   BackupOptions backups;
   GroupOptions group;
+  std::string mount_id;     // MountIdentity of the store
   std::string admin_token;  // whoever changes the cluster must show it; empty: nobody has to, and there is no console
   std::vector<FlagValue> flags;  // only to be shown
 };

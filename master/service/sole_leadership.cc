@@ -23,7 +23,8 @@ class SoleLeadership final : public Leadership {
         cluster_id_(store->cluster().ToString()),
         store_(std::make_unique<DigestingStore>(std::move(store), &context.clock)),
         log_(store_.get(), {.sync_always = context.options.core.metadata_sync_always,
-                            .boot_id = context.options.core.boot_id}) {}
+                            .boot_id = context.options.core.boot_id,
+                            .mount_id = context.options.mount_id}) {}
 
   Status Open() override {
     context_.authority->Follow(*store_);

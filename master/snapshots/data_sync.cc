@@ -38,7 +38,7 @@ DataSync::Outcome DataSync::Advance() {
   for (const auto& [id, info] : deps_.servers.all()) {
     Server& server = (*servers_)[id];
     if (server.failure.code() == StatusCode::kFailedPrecondition) {
-      obstacle_ = deps_.servers.Describe(id) + " lost power";
+      obstacle_ = deps_.servers.Describe(id) + " lost power, or its disks have changed";
       return Outcome::kPowerLost;
     }
     if (info.up && !server.synced && !server.asking && deps_.time.now() >= server.next_try_ns)

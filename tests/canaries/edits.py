@@ -163,6 +163,10 @@ CANARIES = [
            'if (Broken("fsync_error_is_amnesia")) return amnesic_.store(true);  // only until the restart\n'
            "state->boot = Uuid{};",
            "store_test", "StoreRecoveryTest.AnErrorOfFdatasyncIsNeverForgotten"),
+    Canary("remount_is_amnesia", "chunkserver/store/store_directory.cc",
+           "left.mount.empty()",
+           'left.mount.empty() || Broken("remount_is_amnesia")',
+           "store_accident_test", "*RemountTest.OnlyACrashFollowedByANewMountIsALoss*"),
     Canary("slow_replica_is_not_awaited", "common/replication/writer.cc",
            "done_seq_ = std::max(done_seq_, ReachedByQuorum(",
            'if (Broken("slow_replica_is_not_awaited"))\n'

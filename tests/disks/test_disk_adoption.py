@@ -1,6 +1,9 @@
 """A dead server's disks go into other machines, and what they hold counts again without being copied."""
 
+import contextlib
 import os
+import re
+import signal
 
 import pytest
 from harness import MIB, attempt, run
@@ -178,3 +181,76 @@ def test_a_secured_cluster_wants_the_former_identity_revoked(build):
     site.cairn("identity", "revoke", "old")
     site.expect(lambda: site.holders("/v/a") == {"cs3"})
     site.check()
+
+
+def abandon_a_synced_file(site):
+    fd = os.open(site.top / "a", os.O_WRONLY | os.O_CREAT)
+    os.write(fd, b"whole")
+    os.fsync(fd)
+    site.expect(lambda: site.chunks_on("hdd") == 3)
+    site.kill("mount")
+    with contextlib.suppress(OSError):
+        os.close(fd)
+
+
+def stop(site, *servers):
+    for server in servers:
+        pid = site.pid(server)
+        os.kill(pid, signal.SIGTERM)
+        site.expect(lambda: not os.path.exists(f"/proc/{pid}"))
+
+
+def holding_disk(site, server):
+    return next(disk for disk in site.servers[server] if site.chunks_on(disk) == 1)
+
+
+@pytest.mark.parametrize("change", ["swapped", "away and back", "added"])
+def test_disks_that_change_after_a_clean_stop_are_no_power_cut(build, change):
+    site = build(3, "replicas=3,write_quorum=2", hdd1=100, hdd2=100)
+    abandon_a_synced_file(site)
+    disks = {server: holding_disk(site, server) for server in ("cs2", "cs3")}
+    stop(site, *disks)
+    if change == "added":
+        for server in disks:
+            site.plug(f"{server}-hdd3", 100)
+            site.start(server)
+    else:
+        for server, disk in disks.items():
+            site.servers[server].remove(disk)
+            site.start(server)
+        assert "lost power" not in site.cairn("status")
+        stop(site, *disks)
+        for server, giver in zip(disks, reversed(disks) if change == "swapped" else disks):
+            site.servers[server].append(disks[giver])
+            site.start(server, *[f"--adopt={giver}"] * (giver != server))
+    assert "lost power" not in site.cairn("status")
+    assert all("refuse epochs below" in (site.directory / "log" / server).read_text() for server in disks)
+    assert site.read("a") == b"whole"
+    assert site.json("status")["rolled_back_files"] == "0"
+    site.cairn("sync", "/")
+
+
+def test_an_open_file_is_listed_if_a_quorum_of_its_replicas_has_left(build):
+    site = build(3, "replicas=3,write_quorum=2", hdd1=100, hdd2=100)
+    abandon_a_synced_file(site)
+    disks = {server: holding_disk(site, server) for server in ("cs2", "cs3")}
+    stop(site, *disks)
+    for server, disk in disks.items():
+        site.servers[server].remove(disk)
+        site.start(server)
+    assert site.read("a") == b"whole"
+    assert site.json("status")["rolled_back_files"] == "1"  # cs4 may have lagged
+
+
+def test_a_restore_after_disks_were_added_is_no_power_cut(build):
+    site = build(3, "replicas=3,write_quorum=2", hdd1=100)
+    with open(site.top / "a", "wb"):  # so that the backup has an open chunk without replicas
+        site.back_up()
+    stop(site, *site.servers)
+    for server in site.servers:
+        site.plug(f"{server}-hdd2", 100)
+        site.start(server)
+    site.restore_metadata("master")
+    assert site.read("a") == b""
+    assert site.json("status")["rolled_back_files"] == "0"
+    assert not re.search("lost power|power cut", site.cairn("status") + site.log("master"))

@@ -3,6 +3,7 @@
 #include <optional>
 #include <set>
 
+#include "master/state/chunks/power_cuts.h"
 #include "tests/master/core_admin_fixture.h"
 
 namespace cairn::master {
@@ -131,6 +132,7 @@ TEST_F(TopologyTest, ADiskThatIsLeftOutIsNoticedDistrustedOnceAndForgottenOnDema
   EXPECT_GT(h_.server(1).register_reply.epoch_floor(), 0u);
   EXPECT_TRUE(HasEvent("disk.missing"));
   EXPECT_EQ(DiskState(1, 1), "missing");
+  EXPECT_FALSE(LastPowerCut(h_.core().txn(), ServerId(1)).floor);
   AdvanceSeconds(2);  // its heartbeat says that it took the floor
   h_.RestartMaster();
   for (uint32_t i = 1; i <= 3; ++i) h_.StartServer(i);
@@ -159,10 +161,26 @@ TEST_F(TopologyTest, ADiskThatHadFailedAndWorksAgainIsDistrustedOnce) {
   EXPECT_EQ(h_.server(1).register_reply.missing_disks(0), disk.disk_uuid());
   EXPECT_GT(h_.server(1).register_reply.epoch_floor(), 0u);
   EXPECT_TRUE(HasEvent("disk.works-again"));
+  EXPECT_TRUE(LastPowerCut(h_.core().txn(), ServerId(1)).floor);
   AdvanceSeconds(2);  // its heartbeat says that it took the floor
   h_.StopServer(1);
   h_.StartServer(1);
   EXPECT_EQ(h_.server(1).register_reply.missing_disks_size(), 0) << "once is enough";
+}
+
+TEST_F(TopologyTest, OnlyAWorkingDiskThatLostWritesIsAPowerCut) {
+  StartServers(3);
+  h_.on_register = [](uint32_t index, proto::Register* request) {
+    request->mutable_disks(0)->set_amnesic(true);
+    request->mutable_disks(0)->set_intact(index == 2);
+    request->mutable_disks(0)->set_failed(index == 3);
+  };
+  h_.RestartMaster();
+  for (uint32_t i = 1; i <= 3; ++i) {
+    h_.StartServer(i);
+    EXPECT_GT(h_.server(i).register_reply.epoch_floor(), 0u) << i;
+    EXPECT_EQ(static_cast<bool>(LastPowerCut(h_.core().txn(), ServerId(i)).floor), i == 1) << i;
+  }
 }
 
 TEST_F(TopologyTest, AServerOfAnOlderVersionIsToldOfTheMissingDiskUntilItKnowsWhatThatMeans) {

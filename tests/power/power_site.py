@@ -88,17 +88,19 @@ class PowerSite(Cluster):
             (self.directory / "run" / f"{part}.pid").unlink(missing_ok=True)
         self.off |= parts
 
-    def boot(self, *parts):
-        """Starts these parts in order, or all, on what their disks have kept."""
+    def boot(self, *parts, reboot=True):
+        """Starts these parts in order, or all, on what their disks have kept. Without `reboot`, the disks are
+        only mounted again."""
         booting = self.off.intersection(parts or self.off)
         self.off -= booting
         for part in booting & self.disks.keys():
             self.disks[part].detach()
             self.disks[part].attach()
-        boot_id = self.directory / "boot_id"
-        boot_id.write_text(f"{uuid.uuid4()}\n")
-        if not boot_id.samefile(BOOT_ID):
-            run("mount", "--bind", boot_id, BOOT_ID)
+        if reboot:
+            boot_id = self.directory / "boot_id"
+            boot_id.write_text(f"{uuid.uuid4()}\n")
+            if not boot_id.samefile(BOOT_ID):
+                run("mount", "--bind", boot_id, BOOT_ID)
         further = self.mounts.keys() - {"mount"}
         if not parts:
             self.cairn("up")

@@ -219,6 +219,8 @@ TEST_F(SeedTest, MigrationRemembersAPowerCutAndNeedsItsFeatureLevel) {
   EXPECT_EQ(verdict(kStoppedWhole), kStoppedWhole);
   EXPECT_EQ(verdict("another boot"), kRestored);
   EXPECT_EQ(verdict(kRestored), kRestored);
+  Put(*store, Family::kMeta, kTailMountKey, "another mount");
+  EXPECT_EQ(verdict("this boot"), kRestored);
   Put(*store, Family::kMeta, kFeatureLevelKey, "2");
   EXPECT_EQ(PrepareMigration(store.get(), "this boot").code(), StatusCode::kVersionMismatch);
 }

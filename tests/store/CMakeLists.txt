@@ -15,7 +15,7 @@ cairn_test(store_power_test
   DEPS cairn_store_testing cairn_power_testing
   TIMEOUT 300)
 cairn_test(store_accident_test
-  SOURCES full_disk_test.cc lost_segments_test.cc mount_guard_test.cc quarantine_test.cc
+  SOURCES full_disk_test.cc lost_segments_test.cc mount_guard_test.cc quarantine_test.cc remount_test.cc
   DEPS cairn_store_testing
   TIMEOUT 400)
 # Filters its own system calls: a program of its own.

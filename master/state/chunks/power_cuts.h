@@ -5,6 +5,7 @@
 #pragma once
 
 #include <algorithm>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -37,12 +38,15 @@ inline PowerCut LastPowerCut(const MetaReader& reader, ServerId server) {
   return {Epoch(keys::NumberAt(*stored, 0)), keys::NumberAt(*stored, sizeof(uint64_t)) != 0};
 }
 
-// Whether an open chunk may have lost a write from all W members that confirmed it.
-inline bool QuorumLostPower(const MetaReader& reader, const proto::ChunkRecord& chunk) {
+// Whether an open chunk may have lost a write from all W members that confirmed it. `others` are
+// members that may have lost it without a power cut.
+inline bool QuorumLostPower(const MetaReader& reader, const proto::ChunkRecord& chunk,
+                            std::span<const uint32_t> others = {}) {
   if (chunk.lost_power()) return true;  // its epoch and members are newer than the cut
   if (chunk.writer_lease() == 0) return false;
   const auto forgetful = std::ranges::count_if(chunk.members(), [&](uint32_t member) {
-    return LastPowerCut(reader, ServerId(member)).floor > Epoch(chunk.epoch());
+    return std::ranges::count(others, member) != 0 ||
+           LastPowerCut(reader, ServerId(member)).floor > Epoch(chunk.epoch());
   });
   return std::cmp_greater_equal(forgetful, chunk.write_quorum());
 }

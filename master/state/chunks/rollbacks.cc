@@ -8,7 +8,6 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
-#include "master/state/chunks/power_cuts.h"
 #include "master/state/chunks/rollback_list.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -88,9 +87,10 @@ void NoteCommittedWrites(Context& c, const proto::InodeCommit& commit, uint64_t 
   file->set_appended_end(size);
 }
 
-void NoteRecovered(Context& c, const proto::ChunkRecord& before, const proto::ChunkRecord& after) {
+void NoteRecovered(Context& c, const proto::ChunkRecord& before, const proto::ChunkRecord& after,
+                   bool quorum_forgot) {
   const bool certain = after.sealed().seq() < before.sealed().seq();
-  if (!certain && !before.has_loss() && !QuorumLostPower(c.txn(), before)) return;
+  if (!certain && !before.has_loss() && !quorum_forgot) return;
   if (FeatureLevel(c.txn()) < kPowerCutFeatureLevel) return;
   for (const InodeId inode : LiveFilesOfChunk(c.txn(), after)) {
     auto file = InodeRecordOf(c.txn(), inode);

@@ -24,8 +24,9 @@ inline void KeepSize(proto::InodeRecord* file) {
   file->clear_appended_end();
 }
 
-// A recovery has sealed a chunk. Does nothing unless writes may be gone.
-void NoteRecovered(Context& c, const proto::ChunkRecord& before, const proto::ChunkRecord& after);
+// A recovery has sealed a chunk. Does nothing unless writes may be gone. `quorum_forgot`: as QuorumLostPower.
+void NoteRecovered(Context& c, const proto::ChunkRecord& before, const proto::ChunkRecord& after,
+                   bool quorum_forgot);
 
 // The write lease has ended. Until then its holder could commit the old size again, and open chunks had no
 // known length.

@@ -221,12 +221,13 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   record.set_replicas(std::max(std::min(policy.replicas(), reached), op.write_quorum()));
   if (op.base().seq() < before.sealed().seq() || (op.sealed() && before.writer_lease() != 0))
     RecordRecovery(chunk, {Epoch(op.epoch()), op.base().seq()}, &record);
+  const bool quorum_forgot = QuorumLostPower(c.txn(), before, {op.forgetful().data(), static_cast<size_t>(op.forgetful_size())});
   if (op.sealed()) {
     SealRecovered(c, chunk, before, op, &record);
-    NoteRecovered(c, before, record);
+    NoteRecovered(c, before, record, quorum_forgot);
   } else {
     record.set_state(proto::CHUNK_OPEN);
-    if (QuorumLostPower(c.txn(), before)) record.set_lost_power(true);
+    if (quorum_forgot) record.set_lost_power(true);
     UpdateChunk(c, chunk, &before, record);
   }
   c.effects().chunks_configured.push_back(chunk);

@@ -118,7 +118,7 @@ void ModelStore::Reopen() {
 
 void ModelStore::LosePower() {
   DropUnsynced();
-  amnesic_ = true;
+  amnesic_ = lost_writes_ = true;
 }
 
 void ModelStore::DropUnsynced() {
@@ -163,7 +163,7 @@ Status ModelStore::SetAmnesic() {
 
 Status ModelStore::SetEpochFloor(Epoch floor) {
   floor_ = std::max(floor_, floor);
-  amnesic_ = false;
+  amnesic_ = lost_writes_ = false;
   return Status::Ok();
 }
 

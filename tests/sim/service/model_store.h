@@ -67,6 +67,7 @@ class ModelStore final : public chunkserver::ChunkStore {
   const chunkserver::DiskIdentity& identity() const override { return identity_; }
   Status SetIdentity(Uuid cluster, Uuid server_uuid, ServerId server) override;
   bool amnesic() const override { return amnesic_ || read_only_; }
+  bool lost_writes() const override { return lost_writes_ || read_only_; }
   Status SetAmnesic() override;
   Status SetEpochFloor(Epoch floor) override;
   Epoch epoch_floor() const override { return floor_; }
@@ -133,6 +134,7 @@ class ModelStore final : public chunkserver::ChunkStore {
   ReplicaWatch& watch_;
   chunkserver::DiskIdentity identity_{.disk = Uuid::Random()};
   bool amnesic_ = false;
+  bool lost_writes_ = false;
   bool read_only_ = false;
   Epoch floor_;
   std::map<ChunkId, Version> live_;
