@@ -109,6 +109,9 @@ void LeaseCache::DoubtLocked(const proto::Request& request, const proto::Reply& 
                                   &removed.replaced_attr(), &removed.parent_attr(), &removed.new_parent_attr()}) {
     if (Node* node = HeldLocked(InodeId(attr->inode()))) node->doubtful = true;
   }
+  // A doubtful size still serves a writer, but not if this very request has changed it.
+  if (Node* node = HeldLocked(InodeId(request.lease().inode())); node != nullptr && (request.lease().truncate_to_zero() || request.lease().shrink_to() != 0))
+    node->has_attr = false;
 }
 
 void LeaseCache::GrantCoveredLocked(const proto::Lease& lease) {

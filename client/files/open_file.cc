@@ -96,20 +96,17 @@ void OpenGate(OpenFile& file) {
 
 void AttachLease(OpenFile& file, const NodeView& view, LeaseCache& cache) {
   const HeldLease& granted = view.lease;
-  const auto outdated = file.lease.OutdatedBy(granted);
-  const uint64_t size =
-      std::max(view.attr.size, outdated == FileLease::Reason::kRenewed ? file.data->Size() : 0);
   const bool continuous = file.lease.held().tenure == granted.tenure;
-  if (outdated) EndLease(file, *outdated);
+  if (const auto outdated = file.lease.OutdatedBy(granted)) EndLease(file, *outdated);
   if (const uint64_t bytes = view.attr.chunk_bytes;
       !continuous && bytes != 0 && file.chunk_bytes.exchange(bytes) != bytes)
     file.data->SetChunkBytes(bytes);
   std::vector<ChunkPlace> known = cache.Layout(file.inode, granted.number);
   if (granted.kind == LeaseKind::kWrite) {
-    file.data->AttachWrite(Epoch(granted.number), size, std::move(known));
+    file.data->AttachWrite(Epoch(granted.number), view.attr.size, std::move(known));
     if (file.uncommitted.returned()) file.uncommitted = {};  // the master had them before this grant
   } else {
-    file.data->AttachRead(size, std::move(known));
+    file.data->AttachRead(view.attr.size, std::move(known));
   }
   file.lease.Attach(granted);
   file.access_noted_until_ns.store(0, std::memory_order_relaxed);

@@ -277,8 +277,12 @@ Status DiskSyncer::RunRounds(Sync& sync) {
 
 Status DiskSyncer::WaitForRound(Sync& sync) {
   FlushRound& round = *sync.round;
+  const int64_t began_ns = monitor_.Now();
   while (!AllFinished(sync) && !round.unanswered.empty() && monitor_.Now() < round.repeat_ns) {
     CAIRN_RETURN_IF_ERROR(CheckTimeout(sync));
+    // Silent servers may have been removed since a closed chunk was looked up.
+    const bool silent = monitor_.Now() - std::max(began_ns, sync.alive_ns) > PatienceNanos(options_) / 2;
+    if (silent && chunks_.at(sync.pending.back()).writer == nullptr) break;
     if (WaitForDisks(round.repeat_ns)) return Interruption("the disks of the write quorum");
     CAIRN_RETURN_IF_ERROR(CheckLease(sync));
     for (auto& [server, unanswered] : round.unanswered)

@@ -130,6 +130,23 @@ TEST_F(SessionTest, ATruncationInDoubtIsNotRepeatedInANewSession) {
   }
 }
 
+TEST_F(SessionTest, AnAppendFollowsATruncationThatWasGivenUpAndAnsweredOnAnotherStream) {
+  const InodeId inode(master.AddFile(1, "a", 0644, 0, 0, 10));
+  auto client = Connect();
+  const Handle log = client->Open(root, inode, {.write = true, .append = true}).value();
+  master.Hold(Op::kLease);
+  {
+    const InterruptScope scope([] { return true; });
+    ASSERT_EQ(client->SetAttr(root, inode, {.size = 0}).code(), StatusCode::kInterrupted);
+  }
+  ASSERT_TRUE(master.WaitFor([&] { return master.held_requests() == 1; }));
+  master.DropNextReplies(1);
+  master.ReleaseHeld();
+  ASSERT_TRUE(client->FsyncInode(kRoot).ok());  // answered behind the repetition
+  ASSERT_EQ(master.AttrOf(inode.value()).size(), 0u);
+  EXPECT_EQ(client->Write(log, 0, Bytes("line")).value(), 0u);
+}
+
 TEST_F(SessionTest, ALoggedTruncationIsNotRepeatedWhenItsLeaseIsLost) {
   int tries = 0;
   replicas.before_truncate = [&](FileData& data) {

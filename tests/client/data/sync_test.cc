@@ -175,6 +175,20 @@ TEST(FileDataSync, ReplicasThatHaveMovedAreFoundThroughANewLayout) {
   EXPECT_TRUE(synced.ok()) << synced.ToString();
 }
 
+TEST(FileDataSync, ARemovedServerThatIsSilentDoesNotFailIt) {
+  FakeCluster cluster({.servers = 4, .data = {.write_timeout_ms = 3'000}});
+  auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  ASSERT_TRUE(file->Write(0, Pattern(1000, 16), kNow).ok());
+  ASSERT_EQ(cluster.Release(*file).ToString(), "ok");
+  std::vector<ChunkPlace> before = cluster.master().Chunks();
+  ASSERT_FALSE(cluster.server(4).Find(before[0].chunk));
+  before[0].carriers = {ServerId(4)};
+  cluster.server(4).Hold();
+  file->AttachRead(1000, before);
+  EXPECT_EQ(file->FlushDurable().ToString(), "ok");
+}
+
 TEST(FileDataSync, ASyncEndsWhenItsFileIsGone) {
   FakeCluster cluster({.servers = 4});
   auto file = cluster.NewFile();
