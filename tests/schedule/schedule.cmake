@@ -98,7 +98,7 @@ set(scalable
   appends_dead_mount_test cluster_drain_failure_test cluster_mount_outage_test cluster_policy_change_test
   cluster_rebalance_test cluster_repair_pace_test cluster_server_admin_test cluster_skewed_test cluster_slow_server_test
   coherence_appends_test coherence_programs_test hosts_names_test packages_test programs_databases_test programs_large_directory_test
-  power_rollbacks_test programs_programs_test programs_systems_test snapshots_fork_test snapshots_instant_test)
+  power_rollbacks_test programs_lost_writes_test programs_programs_test programs_systems_test snapshots_fork_test snapshots_instant_test)
 set_tests_properties(${scalable} PROPERTIES LABELS sizes)
 if(DEFINED ENV{CAIRN_LONG_TESTS})
   set_tests_properties(${scalable} PROPERTIES TIMEOUT 14400)
