@@ -39,7 +39,12 @@ int main(int argc, char** argv) {
   context.err_is_terminal = isatty(STDERR_FILENO) != 0;
   cairn::cli::InstallInterruptHandler();
   const int code = cairn::cli::RunCommandLine(context, argc, argv);
-  if (std::cout.flush() || code != 0) return code;
+  // A network file system reports a failed write at close, and nobody would see the one at exit.
+  const auto closes = [] {
+    const int output = dup(STDOUT_FILENO);
+    return output < 0 || close(output) == 0 || errno == EINTR;
+  };
+  if ((std::cout.flush() && closes()) || code != 0) return code;
   // A script must not take half a list for the whole. Whoever reads from a pipe and has enough needs no message.
   pollfd output{STDOUT_FILENO, POLLOUT, 0};
   const bool nobody_reads = poll(&output, 1, 0) > 0 && (output.revents & POLLERR) != 0;

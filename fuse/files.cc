@@ -51,6 +51,12 @@ void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Hand
   if ((file->flags & O_ACCMODE) == O_RDWR && may_be_mapped) fs.shared_mappings().Opened(inode, file->fh);
 }
 
+std::vector<client::Handle> MappableHandles(FileSystem& fs, InodeId inode) {
+  std::vector<client::Handle> handles;
+  for (const uint64_t fh : fs.shared_mappings().HandlesOf(inode)) handles.push_back(HandleOf(fh));
+  return handles;
+}
+
 void Unset(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
   fs.sizes().Released(inode);
   fs.shared_mappings().Released(file->fh);
@@ -144,17 +150,16 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
   FileSystem& fs = FileSystemOf(req);
   const RequestScope scope(req);
   // Only reads for a program name their owner, not those that fill a page, which may also be one of a mapping.
-  if (file->lock_owner == 0) {
-    fs.stale_pages().Reading(fs.ToInode(ino));
-    fs.shared_mappings().Filled(fs.ToInode(ino));
-  }
+  if (file->lock_owner == 0) fs.stale_pages().Reading(fs.ToInode(ino));
+  const bool shared_memory = file->lock_owner == 0 && fs.shared_mappings().Filled(fs.ToInode(ino));
   const std::span<std::byte> buffer = ReadBuffer(size);
   client::LentRead lent(buffer);
   const auto at = static_cast<uint64_t>(offset);
   const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, ToStatusFlags(file->flags)); };
   ReplyWatch::Pending pending;
   const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, buffer, std::cref(read), &pending) : read();
-  if (!got.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), got.status());
+  const Status filled = got.ok() && shared_memory ? fs.losses().AtFill(HandleOf(file), MappableHandles(fs, fs.ToInode(ino))) : got.status();
+  if (!filled.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), filled);
   std::vector<iovec> parts = lent.Parts(*got);
   if (parts.empty()) parts.push_back({buffer.data(), 0});  // libfuse passes the array to memcpy
   fuse_reply_iov(req, parts.data(), static_cast<int>(parts.size()));
@@ -185,7 +190,7 @@ struct WriteAnswer {
     }
     fs.sizes().FailExtension(inode, extension);
     if (writes_back) {
-      for (const uint64_t mappable : fs.shared_mappings().HandlesOf(inode)) fs.losses().OnPageRefused(HandleOf(mappable), written);
+      for (const client::Handle mappable : MappableHandles(fs, inode)) fs.losses().OnPageRefused(mappable, written);
     } else {
       (void)fs.losses().AtWrite(handle);  // the program's next attempt does not fail for the same loss
     }
@@ -218,6 +223,7 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   // What the kernel writes back is no older than its pages, and waits for them.
   const bool past_pages = PastPages(file) && file->writepage == 0;
   if (!PastPages(file)) fs.shared_mappings().Filled(inode);
+  if (file->writepage != 0 && fs.client().MayBeLocked(HandleOf(file))) fs.shared_mappings().SharedUnderLock(inode);
   if (flags.direct) fs.sizes().MarkDirect(inode);
   const uint64_t end = flags.append ? StalePages::kFileEnd : at + size;
   // Writing pages back never moves the kernel's size.

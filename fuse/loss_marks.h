@@ -37,6 +37,8 @@ class LossMarks {
   // `descriptor` is known only if the process is sure to see the result.
   bool TellsClose(int64_t loss_ns, const Process& process, int descriptor, int64_t now_ns);
 
+  bool Synced(int64_t loss_ns) const { return sync_told_ && loss_ns <= loss_ns_; }
+
   void Export(proto::KernelHandover_LossMarks* record) const;
   void Import(const proto::KernelHandover_LossMarks& record);
 

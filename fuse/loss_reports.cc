@@ -76,6 +76,22 @@ Status LossReports::AtClose(client::Handle handle, pid_t thread, Status outcome)
   return outcome;
 }
 
+Status LossReports::AtFill(client::Handle reader, const std::vector<client::Handle>& mappable) {
+  for (const client::Handle handle : mappable) {
+    const client::DataLoss loss = client_->LastLoss(handle);
+    if (loss.at_ns == 0) continue;
+    const MutexLock lock(mu_);
+    const auto synced = [&](client::Handle each) CAIRN_REQUIRES(mu_) {
+      const auto found = by_handle_.find(each);
+      return found != by_handle_.end() && found->second.data.Synced(loss.at_ns);
+    };
+    if (!synced(handle) && !synced(reader))
+      return {StatusCode::kIoError,
+              loss.status.message() + "; it is mapped under a lock, so restart its programs"};
+  }
+  return Status::Ok();
+}
+
 void LossReports::OnPageRefused(client::Handle mappable, const Status& why) {
   const MutexLock lock(mu_);
   Of(mappable).refused_page = {clock_->NowNanos(), {StatusCode::kIoError, why.message()}};

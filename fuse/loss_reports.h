@@ -8,6 +8,7 @@
 
 #include <atomic>
 #include <unordered_map>
+#include <vector>
 
 #include "client/client.h"
 #include "common/mutex.h"
@@ -32,6 +33,10 @@ class LossReports {
   Status AtSync(client::Handle handle, pid_t thread, Status outcome);
   Status AtClose(client::Handle handle, pid_t thread, Status outcome);
   bool Any(client::Handle handle);
+  // After a page of a file that serves as shared memory was read. Such programs make no call that could fail
+  // before they act on its older bytes: SQLite would overwrite a commit. So the page is refused while one of
+  // the `mappable` handles has a loss that no sync has reported, unless the reader's own sync has.
+  Status AtFill(client::Handle reader, const std::vector<client::Handle>& mappable);
   // The kernel tells every sync of that, but only the first close of any process.
   void OnPageRefused(client::Handle mappable, const Status& why);
   // Returns a loss that no call has met.

@@ -106,7 +106,7 @@ void SharedMappings::SetDevice(const std::string& device) {
 
 void SharedMappings::Opened(InodeId inode, uint64_t handle) {
   const std::lock_guard lock(mu_);
-  if (handles_.emplace(handle, inode).second) ++open_[inode].handles;
+  if (handles_.emplace(handle, inode).second) open_[inode].handles.push_back(handle);
 }
 
 void SharedMappings::Released(uint64_t handle) {
@@ -114,22 +114,28 @@ void SharedMappings::Released(uint64_t handle) {
   const auto it = handles_.find(handle);
   if (it == handles_.end()) return;
   const auto open = open_.find(it->second);
-  if (--open->second.handles == 0) open_.erase(open);
+  std::erase(open->second.handles, handle);
+  if (open->second.handles.empty()) open_.erase(open);
   handles_.erase(it);
 }
 
 std::vector<uint64_t> SharedMappings::HandlesOf(InodeId inode) {
   const std::lock_guard lock(mu_);
-  std::vector<uint64_t> found;
-  for (const auto& [handle, of] : handles_) {
-    if (of == inode) found.push_back(handle);
-  }
-  return found;
+  const auto open = open_.find(inode);
+  return open == open_.end() ? std::vector<uint64_t>() : open->second.handles;
 }
 
-void SharedMappings::Filled(InodeId inode) {
+bool SharedMappings::Filled(InodeId inode) {
   const std::lock_guard lock(mu_);
-  if (const auto open = open_.find(inode); open != open_.end()) open->second.budget.Filled();
+  const auto open = open_.find(inode);
+  if (open == open_.end()) return false;
+  open->second.budget.Filled();
+  return open->second.shared_under_lock;
+}
+
+void SharedMappings::SharedUnderLock(InodeId inode) {
+  const std::lock_guard lock(mu_);
+  if (const auto open = open_.find(inode); open != open_.end()) open->second.shared_under_lock = true;
 }
 
 bool SharedMappings::MustDropPages(InodeId inode, uint64_t number_in_kernel, pid_t thread) {
@@ -181,10 +187,14 @@ void SharedMappings::Before(InodeId inode, uint64_t number_in_kernel, pid_t thre
 void SharedMappings::Export(proto::KernelHandover* record) {
   const std::lock_guard lock(mu_);
   for (const auto& [handle, inode] : handles_) (*record->mutable_mappable_handles())[handle] = inode.value();
+  for (const auto& [inode, open] : open_) {
+    if (open.shared_under_lock) record->add_shared_under_lock(inode.value());
+  }
 }
 
 void SharedMappings::Import(const proto::KernelHandover& record) {
   for (const auto& mappable : record.mappable_handles()) Opened(InodeId(mappable.second), mappable.first);
+  for (const uint64_t inode : record.shared_under_lock()) SharedUnderLock(InodeId(inode));
 }
 
 }  // namespace cairn::fuse

@@ -60,8 +60,10 @@ class SharedMappings {
   void Released(uint64_t handle);
   // The handles of the file that were noted so.
   std::vector<uint64_t> HandlesOf(InodeId inode);
-  // A read or write went through the kernel's pages.
-  void Filled(InodeId inode);
+  // A read or write went through the kernel's pages. True after SharedUnderLock.
+  bool Filled(InodeId inode);
+  // A mapped page was written back while a program had a lock on the file: it serves as shared memory.
+  void SharedUnderLock(InodeId inode);
   // Calls `then` once: at once when nobody can map the file so, or `thread`'s process has no such mapping.
   void Before(InodeId inode, uint64_t number_in_kernel, pid_t thread, std::function<void()> then);
   // What `thread`'s process may have written through such a mapping goes to the client. Returns when that is done,
@@ -78,7 +80,8 @@ class SharedMappings {
 
  private:
   struct Mappable {
-    size_t handles = 0;
+    std::vector<uint64_t> handles;
+    bool shared_under_lock = false;
     ScanBudget budget;
   };
   struct SlowScan {

@@ -125,6 +125,16 @@ def test_a_later_fsync_reports_what_the_exit_of_a_writer_has_dropped(cluster):
     assert [cluster.syncs(name) for name in ("exited", "exited", "rewritten")] == [False, True, True]
 
 
+def test_a_command_fails_if_its_output_is_lost(cluster):
+    output = cluster.open("output")
+    copy = cluster.command("cp", "-q", "-", "cairn:/v/input")
+    with subprocess.Popen(copy, stdin=subprocess.PIPE, stdout=output, stderr=subprocess.PIPE) as command:
+        with cluster.losing("output"):
+            os.write(output, b"lost\n")
+        assert b"the output could not be written" in command.communicate()[1]
+    assert command.returncode == 1 and fails(os.close, output)
+
+
 def test_a_synchronous_logger_fails_once(cluster):
     buffered, log = cluster.open("journal"), cluster.open("journal", os.O_SYNC)
     with cluster.losing("journal"):
