@@ -159,6 +159,17 @@ Status CommitSender::TellHeld(const FilePtr& file) {
     CAIRN_RETURN_IF_ERROR(AwaitRights(*file, deadline));
     if (!file->held) return Status::Ok();
   }
+  return Tell(file, deadline, &CommitSender::Send);
+}
+
+void CommitSender::TellHole(const FilePtr& file) {
+  if (!EndsInHole(*file) || !Connected()) return;
+  // Write-back repeats it, and a refusal counts as a loss.
+  (void)Tell(file, DeadlineAfter(request_timeout_ms_), &CommitSender::SendInBackground);
+}
+
+Status CommitSender::Tell(const FilePtr& file, Deadline deadline,
+                          void (CommitSender::*send)(std::vector<CommitItem>&)) {
   CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
   if (!use) return Status::Ok();  // they went with the lease
   std::unique_lock order(file->order_mu, std::defer_lock);
@@ -166,7 +177,7 @@ Status CommitSender::TellHeld(const FilePtr& file) {
   std::vector items{Take(file)};
   CommitItem& item = items.front();
   if (item.commit.empty()) return Status::Ok();
-  Send(items);
+  (this->*send)(items);
   if (IsOver(item.result)) return Status::Ok();  // they went with the lease
   if (!item.result.ok()) Restore(item);
   return item.result;

@@ -57,12 +57,16 @@ class CommitSender {
 
   // Commits held attributes before the master sets others. Enters the gate and takes order_mu itself.
   Status TellHeld(const FilePtr& file);
+  // For close: no replica knows of growth by a hole. Close needs no master, so this gives up without an
+  // error.
+  void TellHole(const FilePtr& file);
   // Commits a locally widened mode before the master checks a permission on the inode.
   Status TellRights(InodeId inode);
 
  private:
   // Adds what FileData does not know, such as the held attributes.
   void Complete(const FilePtr& file, PendingCommit* commit) CAIRN_REQUIRES(file->mu);
+  Status Tell(const FilePtr& file, Deadline deadline, void (CommitSender::*send)(std::vector<CommitItem>&));
   proto::Request CommitRequest(const std::vector<CommitItem>& items);
   void CommitAnswered(const Result<proto::Reply>& reply, std::vector<CommitItem>& items);
 

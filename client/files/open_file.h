@@ -170,6 +170,11 @@ inline HeldLease Attached(OpenFile& file) {
   return file.lease.held();
 }
 
+inline bool EndsInHole(OpenFile& file) {
+  MutexLock lock(file.mu);
+  return file.uncommitted.ends_in_hole();
+}
+
 // An open handle.
 struct OpenHandle {
   std::shared_ptr<OpenFile> file;

@@ -40,6 +40,7 @@ class UncommittedAttributes {
   void OnReturnSent(uint64_t renewal) {
     if (returned_after_ == UINT64_MAX) returned_after_ = renewal;
   }
+  bool ends_in_hole() const { return hole_end_ != 0 && !returned(); }
   bool returned() const { return returned_after_.has_value(); }
 
   bool AtRisk(uint64_t answered_renewal) const {

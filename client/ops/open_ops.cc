@@ -22,7 +22,7 @@ OpenOps::OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, Writt
                  OpenFileTable* files, HandleTable* handles, OpenHolds* holds,
                  AccessTimeTracker* access_times, LeaseLowering* lowering, LeasePurger* purger,
                  KernelInvalidator* kernel, AttributeReader* attributes, LookupOps* lookups, WriteOps* writes,
-                 ClientRules rules, int64_t request_timeout_ms)
+                 int64_t request_timeout_ms)
     : session_(session),
       cache_(cache),
       master_(master),
@@ -37,7 +37,6 @@ OpenOps::OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, Writt
       attributes_(attributes),
       lookups_(lookups),
       writes_(writes),
-      rules_(rules),
       request_timeout_ms_(request_timeout_ms) {}
 
 Result<Created> OpenOps::Create(const Caller& caller, InodeId parent, const std::string& name,
@@ -171,16 +170,12 @@ Result<Handle> OpenOps::Open(const Caller& caller, InodeId inode, OpenFlags flag
 Status OpenOps::Close(Handle handle) {
   const HandlePtr open = handles_->Remove(handle);
   if (!open) return Status(StatusCode::kBadHandle, "the handle is not open");
-  Status status;
-  if (open->flags.write) {  // also when the last name is gone: another mount may have the file open
-    if (rules_.Hold(ClientRule::kCloseWaitsForQuorum)) status = writes_->FlushFile(*open);
-    // The old content is gone already, so the new one should not wait for the periodic sync.
-    if (status.ok() && open->file->data->Size() != 0 && open->file->emptied.exchange(false))
-      open->file->data->StartSync();
-    if (status.ok()) status = writes_->AwaitVerdict(*open->file);
-    const Status pending = handles_->TakeError(*open);
-    if (!pending.ok()) status = pending;
-  }
+  // Also when the last name is gone: another mount may have the file open.
+  Status status = writes_->Acknowledge(*open);
+  // The old content is gone already, so the new one should not wait for the periodic sync.
+  if (open->flags.write && status.ok() && open->file->data->Size() != 0 &&
+      open->file->emptied.exchange(false))
+    open->file->data->StartSync();
   const Status released = holds_->ReleaseFile(open->file);
   // The file is closed and gone; that the master could not be told about an orphan is no failure of the
   // file's data.

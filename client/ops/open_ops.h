@@ -10,7 +10,6 @@
 #include "client/cache/lease_cache.h"
 #include "client/client.h"
 #include "client/files/access_times.h"
-#include "client/files/client_rules.h"
 #include "client/files/handle_table.h"
 #include "client/files/lease_lowering.h"
 #include "client/files/lease_purger.h"
@@ -32,8 +31,7 @@ class OpenOps {
   OpenOps(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
           OpenFileTable* files, HandleTable* handles, OpenHolds* holds, AccessTimeTracker* access_times,
           LeaseLowering* lowering, LeasePurger* purger, KernelInvalidator* kernel,
-          AttributeReader* attributes, LookupOps* lookups, WriteOps* writes, ClientRules rules,
-          int64_t request_timeout_ms);
+          AttributeReader* attributes, LookupOps* lookups, WriteOps* writes, int64_t request_timeout_ms);
 
   // As in Client.
   Result<Created> Create(const Caller& caller, InodeId parent, const std::string& name, CreateMode mode,
@@ -66,7 +64,6 @@ class OpenOps {
   AttributeReader* const attributes_;
   LookupOps* const lookups_;
   WriteOps* const writes_;
-  const ClientRules rules_;
   const int64_t request_timeout_ms_;
 };
 

@@ -24,7 +24,7 @@ Remainder RemainderOf(Status status) {
 
 }  // namespace
 
-WriteOps::WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, HandleTable* handles, LeaseGate* gate, KernelInvalidator* kernel, LeaseRunner* runner,
+WriteOps::WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, HandleTable* handles, LeaseGate* gate, KernelInvalidator* kernel, CommitSender* commits, LeaseRunner* runner,
                    SyncOps* syncs, const Clock* clock, ClientRules rules, int64_t request_timeout_ms,
                    std::function<void(Sender)> send_held)
     : session_(session),
@@ -33,6 +33,7 @@ WriteOps::WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, Han
       handles_(handles),
       gate_(gate),
       kernel_(kernel),
+      commits_(commits),
       runner_(runner),
       syncs_(syncs),
       clock_(clock),
@@ -259,10 +260,15 @@ Status WriteOps::FlushFile(const OpenHandle& handle, uint64_t offset, uint64_t l
 Status WriteOps::Flush(Handle number) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle) return BadHandle();
-  if (!handle->flags.write) return Status::Ok();
-  Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(*handle) : Status::Ok();
-  if (status.ok()) status = gate_->AwaitVerdict(*handle->file);
-  const Status pending = handles_->TakeError(*handle);
+  return Acknowledge(*handle);
+}
+
+Status WriteOps::Acknowledge(OpenHandle& handle) {
+  if (!handle.flags.write) return Status::Ok();
+  Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle) : Status::Ok();
+  if (status.ok()) commits_->TellHole(handle.file);
+  if (status.ok()) status = gate_->AwaitVerdict(*handle.file);
+  const Status pending = handles_->TakeError(handle);
   return pending.ok() ? status : pending;
 }
 
@@ -271,7 +277,7 @@ void WriteOps::FlushThen(Handle number, Confirmed done) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle) return done(RemainderOf(BadHandle()));
   if (!handle->flags.write) return done(nullptr);
-  if (gate_->NeedsVerdict(*handle->file)) return done([this, number] { return Flush(number); });
+  if (gate_->NeedsVerdict(*handle->file) || EndsInHole(*handle->file)) return done([this, number] { return Flush(number); });
   if (handle->file->data->Clean()) return done(RemainderOf(handles_->TakeError(*handle)));
   handle->file->data->FlushThen([this, number, open = handle.get(), done = std::move(done)](bool confirmed) {
     done(confirmed ? RemainderOf(handles_->TakeError(*open)) : [this, number] { return Flush(number); });

@@ -31,8 +31,9 @@ class WriteOps {
  public:
   // `send_held` may be empty.
   WriteOps(Session* session, LeaseCache* cache, MasterCalls* master, HandleTable* handles, LeaseGate* gate,
-           KernelInvalidator* kernel, LeaseRunner* runner, SyncOps* syncs, const Clock* clock,
-           ClientRules rules, int64_t request_timeout_ms, std::function<void(Sender)> send_held);
+           KernelInvalidator* kernel, CommitSender* commits, LeaseRunner* runner, SyncOps* syncs,
+           const Clock* clock, ClientRules rules, int64_t request_timeout_ms,
+           std::function<void(Sender)> send_held);
 
   // As in Client.
   Result<uint64_t> Write(Handle number, uint64_t offset, std::span<const std::byte> data,
@@ -53,17 +54,17 @@ class WriteOps {
   // `open_for_write`: through a descriptor, so the file's mode is not checked.
   Status TruncateFile(const Caller& caller, const FilePtr& file, uint64_t size, bool open_for_write,
                       bool only_grow = false);
-  // Waits until W replicas have what was written to the range; length 0 means the whole file.
-  Status FlushFile(const OpenHandle& handle, uint64_t offset = 0, uint64_t length = 0);
+  // What close waits for. Returns the handle's pending error, if it has one.
+  Status Acknowledge(OpenHandle& handle);
   WriteCredit CreditFor(OpenFile& file) { return {cache_, master_, &file, request_timeout_ms_}; }
-  // For close; see LeaseGate::NeedsVerdict.
-  Status AwaitVerdict(OpenFile& file) { return gate_->AwaitVerdict(file); }
 
  private:
   // The steps of LeaseRunner.
   Status WriteStep(Operation& op, OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,
                    const RequestedWrite& write, AppendPiece& piece);
   Status TruncateStep(Operation& op, uint64_t size);
+  // Waits until W replicas have what was written to the range; length 0 means the whole file.
+  Status FlushFile(const OpenHandle& handle, uint64_t offset = 0, uint64_t length = 0);
   Status OutcomeOfWrite(OpenHandle& handle, Status status, uint64_t errors);
 
   Session* const session_;
@@ -72,6 +73,7 @@ class WriteOps {
   HandleTable* const handles_;
   LeaseGate* const gate_;
   KernelInvalidator* const kernel_;
+  CommitSender* const commits_;
   LeaseRunner* const runner_;
   SyncOps* const syncs_;
   const Clock* const clock_;

@@ -47,7 +47,7 @@ TEST_P(LostAttributesTest, FailTheNextFsyncOfAFileThatWasClosed) {
   ASSERT_TRUE(client_->Close(file_.handle).ok());
   LoseSession();
   const Handle again = client_->Open(root, file_.entry.attr.inode, {.read = true}).value();
-  EXPECT_EQ(client_->Fsync(again, false).code(), StatusCode::kIoError);
+  EXPECT_EQ(client_->Fsync(again, false).ok(), GetParam().size.has_value()) << "close commits a size";
   EXPECT_TRUE(client_->Fsync(again, false).ok());
 }
 

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <memory>
-#include <string>
+#include <thread>
 
 #include "tests/client/client_fixture.h"
 
@@ -65,11 +65,26 @@ TEST_F(LossesTest, AShortCopyDoesNotUseUpTheReport) {
 TEST_F(LossesTest, AReaderDoesNotKeepALossFromTheNextSync) {
   (void)Open({});
   const Handle writer = Open({.write = true});
-  ASSERT_TRUE(client_->SetAttr(root, inode_, {.size = 4096}).ok());
+  ASSERT_TRUE(client_->Write(writer, 0, Bytes("safe")).ok());
+  ASSERT_TRUE(client_->SetAttr(root, inode_, {.mode = 0755}).ok());
   ASSERT_TRUE(client_->Close(writer).ok());
   LoseSession();
   EXPECT_FALSE(ANewOpenSyncs());
   EXPECT_TRUE(ANewOpenSyncs());
+}
+
+TEST_F(LossesTest, CloseCommitsGrowthByAHoleButNeedsNoMaster) {
+  Handle handle = Open({.write = true});
+  ASSERT_TRUE(client_->SetAttr(root, inode_, {.size = 4096}).ok());
+  ASSERT_TRUE(client_->Close(handle).ok());
+  EXPECT_EQ(master.AttrOf(inode_.value()).size(), 4096U);
+  handle = Open({.write = true});
+  ASSERT_TRUE(client_->SetAttr(root, inode_, {.size = 8192}).ok());
+  master.RefuseConnections(true);
+  master.BreakStreams();
+  while (client_->session_for_tests().Connected()) std::this_thread::yield();
+  EXPECT_TRUE(client_->Close(handle).ok());
+  master.RefuseConnections(false);
 }
 
 TEST_F(LossesTest, LostCommandsFailTheNextSyncOfEachChangedDirectory) {
