@@ -116,10 +116,19 @@ void CommitSender::Send(std::vector<CommitItem>& items) {
   CommitAnswered(session_->Call(CommitRequest(items), {.raw = true}), items);
 }
 
-void CommitSender::SendDuring(std::vector<CommitItem>& items, const std::function<void()>& meanwhile) {
-  const Result<Session::Ticket> ticket = session_->Begin(CommitRequest(items), {.raw = true});
+Status CommitSender::Commit(const FilePtr& file, const std::function<void()>& meanwhile, int64_t timeout_ms) {
+  std::unique_lock order(file->order_mu, std::defer_lock);
+  CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
+  std::vector items{Take(file)};
+  if (items.front().commit.empty()) {
+    meanwhile();
+    return Status::Ok();
+  }
+  const auto ticket = session_->Begin(CommitRequest(items), {.timeout_ms = timeout_ms, .raw = true});
   meanwhile();
   CommitAnswered(ticket.ok() ? session_->Wait(*ticket) : ticket.status(), items);
+  if (!items.front().result.ok()) Restore(items.front());
+  return items.front().result;
 }
 
 void CommitSender::SendInBackground(std::vector<CommitItem>& items) {
@@ -159,28 +168,18 @@ Status CommitSender::TellHeld(const FilePtr& file) {
     CAIRN_RETURN_IF_ERROR(AwaitRights(*file, deadline));
     if (!file->held) return Status::Ok();
   }
-  return Tell(file, deadline, &CommitSender::Send);
+  CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
+  Status status = use ? Commit(file) : Status::Ok();
+  return IsOver(status) ? Status::Ok() : status;  // they went with the lease
 }
 
 void CommitSender::TellHole(const FilePtr& file) {
   if (!EndsInHole(*file) || !Connected()) return;
+  const Result<FileUse> use = EnterIfWriting(file, DeadlineAfter(request_timeout_ms_));
   // Write-back repeats it, and a refusal counts as a loss.
-  (void)Tell(file, DeadlineAfter(request_timeout_ms_), &CommitSender::SendInBackground);
-}
-
-Status CommitSender::Tell(const FilePtr& file, Deadline deadline,
-                          void (CommitSender::*send)(std::vector<CommitItem>&)) {
-  CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, deadline));
-  if (!use) return Status::Ok();  // they went with the lease
-  std::unique_lock order(file->order_mu, std::defer_lock);
-  CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
-  std::vector items{Take(file)};
-  CommitItem& item = items.front();
-  if (item.commit.empty()) return Status::Ok();
-  (this->*send)(items);
-  if (IsOver(item.result)) return Status::Ok();  // they went with the lease
-  if (!item.result.ok()) Restore(item);
-  return item.result;
+  if (use.ok() && *use)
+    (void)Commit(
+        file, [] {}, std::min(kCommitTimeoutMs, request_timeout_ms_));
 }
 
 Status CommitSender::TellRights(InodeId inode) {

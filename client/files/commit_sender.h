@@ -44,12 +44,15 @@ class CommitSender {
   void Restore(CommitItem& item);
   // Sends the commits in one request; sets each item's result.
   void Send(std::vector<CommitItem>& items);
-  // The same, and runs `meanwhile` while the master is at work.
-  void SendDuring(std::vector<CommitItem>& items, const std::function<void()>& meanwhile);
   // The same for work that is repeated later: gives up early, so that the files are free again.
   void SendInBackground(std::vector<CommitItem>& items);
   // As Send, and waits for the master's disk.
   void SendDurable(std::vector<CommitItem>& items);
+
+  // Inside the gate: commits what is pending, and runs `meanwhile` while the master is at work. Takes
+  // order_mu. A `timeout_ms` of 0 is the session's.
+  Status Commit(
+      const FilePtr& file, const std::function<void()>& meanwhile = [] {}, int64_t timeout_ms = 0);
 
   bool Connected() const { return session_->Connected(); }
   // For the session's reader: the reply to any commits, also if their sender has given up.
@@ -66,7 +69,6 @@ class CommitSender {
  private:
   // Adds what FileData does not know, such as the held attributes.
   void Complete(const FilePtr& file, PendingCommit* commit) CAIRN_REQUIRES(file->mu);
-  Status Tell(const FilePtr& file, Deadline deadline, void (CommitSender::*send)(std::vector<CommitItem>&));
   proto::Request CommitRequest(const std::vector<CommitItem>& items);
   void CommitAnswered(const Result<proto::Reply>& reply, std::vector<CommitItem>& items);
 

@@ -77,11 +77,7 @@ void LeaseEvictor::Release(const std::vector<std::pair<InodeId, uint64_t>>& leas
     proto::ReleaseItem* item = request.mutable_release()->add_items();
     item->set_inode(inode.value());
     item->set_number(number);
-    if (const FilePtr file = files_->Find(inode)) {  // opened in the meantime
-      MutexLock lock(file->mu);
-      item->set_still_open(file->handles > 0);
-      file->held_at_master |= file->handles > 0;
-    }
+    item->set_still_open(files_->HoldIfOpen(inode));  // opened in the meantime
   }
   if (!request.has_release()) return;
   const Status status = master_->CallSystem(request).status();

@@ -181,16 +181,6 @@ bool LeaseGate::TakenForWriting(const Caller& caller, InodeId inode, bool before
   return Enter(file, need, caller).ok();
 }
 
-bool LeaseGate::NeedsVerdict(OpenFile& file) const {
-  if (session_->LeasesValid()) return false;
-  MutexLock lock(file.mu);
-  return file.uncommitted.AtRisk(session_->answered_renewal());
-}
-
-Status LeaseGate::AwaitVerdict(OpenFile& file) {
-  return NeedsVerdict(file) ? session_->WaitLeasesValid(TimeLeftMs(request_timeout_ms_)) : Status::Ok();
-}
-
 void LeaseGate::NoteWrite(OpenFile& file, uint64_t offset, uint64_t length) {
   MutexLock lock(file.mu);
   if (length != 0) {

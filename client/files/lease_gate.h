@@ -50,11 +50,6 @@ class LeaseGate {
   // Makes sure of a lease if a write is likely to follow. False if none is likely, or on failure.
   bool TakenForWriting(const Caller& caller, InodeId inode, bool before_write);
 
-  // Whether the leases have lapsed while the file has uncommitted attributes. Only the master can then say
-  // whether they are lost, so close waits for it in AwaitVerdict.
-  bool NeedsVerdict(OpenFile& file) const;
-  Status AwaitVerdict(OpenFile& file);
-
   // Observations for OpenFile::reads_before_writes. Neither blocks.
   void NoteWrite(OpenFile& file, uint64_t offset, uint64_t length = 0);
   void NoteReadGrant(InodeId inode);

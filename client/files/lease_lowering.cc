@@ -136,7 +136,7 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
       item->lease = file->lease.held();
     }
   }
-  if (unusable.number != 0) Release(*file, unusable.number);
+  if (unusable.number != 0) Release(file->inode, unusable.number);
   if (item->lease.kind == LeaseKind::kWrite) return true;
   written_->Forget(file);
   OpenGate(*file);
@@ -162,7 +162,7 @@ void LeaseLowering::FinishLowering(CommitItem& item) {
   }
   written_->Forget(file);
   // Even after a refused commit, or the master would grant this client the dropped lease again.
-  if (!reads_on) Release(*file, item.lease.number);
+  if (!reads_on) Release(file->inode, item.lease.number);
   // The kernel may cache pages of refused writes. Drop them before the gate opens, and again afterwards in
   // case a reader had one locked.
   const bool drop_pages = !reads_on && !shutdown_->stopping();
@@ -171,22 +171,18 @@ void LeaseLowering::FinishLowering(CommitItem& item) {
   if (drop_pages) kernel_->InvalidateInodeBounded(file->inode, file);
 }
 
-void LeaseLowering::Release(OpenFile& file, uint64_t lease) {
-  (void)access_times_->DropLease(file.inode, lease);  // a file exposes no names
+void LeaseLowering::Release(InodeId inode, uint64_t lease) {
+  (void)access_times_->DropLease(inode, lease);  // a file exposes no names
   if (shutdown_->stopping()) return;
   proto::Request request;
   proto::ReleaseItem* item = request.mutable_release()->add_items();
-  item->set_inode(file.inode.value());
+  item->set_inode(inode.value());
   item->set_number(lease);
   request.mutable_credentials()->set_groups_known(true);
-  {
-    MutexLock lock(file.mu);
-    item->set_still_open(file.handles > 0);
-    file.held_at_master |= file.handles > 0;
-  }
-  const bool told_open = item->still_open();
+  const bool told_open = files_->HoldIfOpen(inode);
+  item->set_still_open(told_open);
   session_->Post(std::move(request), true);  // gates are closed here
-  if (told_open) holds_->CloseLater(file.inode);
+  if (told_open) holds_->CloseLater(inode);
 }
 
 }  // namespace cairn::client

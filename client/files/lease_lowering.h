@@ -43,7 +43,7 @@ class LeaseLowering {
   // Acts on the master's answer and opens the gate.
   void FinishLowering(CommitItem& item);
   // Releases a lease that this client no longer uses, without waiting.
-  void Release(OpenFile& file, uint64_t lease);
+  void Release(InodeId inode, uint64_t lease);
 
   Session* const session_;
   LeaseCache* const cache_;

@@ -58,7 +58,7 @@ void WriteBack::Main(int64_t started_ns) {
   int64_t access_times_due_ns = started_ns + options_.access_times_ms * kNanosPerMilli;
   auto full_round_due = steady_clock::now() + milliseconds(options_.interval_ms);
   uint64_t full_rounds = 0;
-  std::vector<InodeId> sealing;
+  std::vector<FilePtr> sealing;
   while (true) {
     // Seals are confirmed within milliseconds, so wake early to release those files' leases. Such a round
     // skips all other files.
@@ -77,7 +77,7 @@ void WriteBack::Main(int64_t started_ns) {
       sealing = RunRound(written_->Files(),
                          ++full_rounds % kOpenFileRounds == 0 ? Round::kOpenToo : Round::kClosed);
     } else {
-      sealing = RunRound(written_->Files(sealing), Round::kClosed);
+      sealing = RunRound(sealing, Round::kClosed);
     }
     holds_->CloseHolds();
     after_round_();
@@ -96,7 +96,7 @@ bool WriteBack::SleepUntil(Deadline until) {
   return !stop_;
 }
 
-std::vector<InodeId> WriteBack::RunRound(const std::vector<FilePtr>& files, Round round) {
+std::vector<FilePtr> WriteBack::RunRound(const std::vector<FilePtr>& files, Round round) {
   const bool everything = round == Round::kEverything;
   Due due_now;
   const auto find = [&] { due_now = FindDue(files, round); };
@@ -182,7 +182,7 @@ WriteBack::Due WriteBack::FindDue(const std::vector<FilePtr>& files, Round round
         due.give_up.push_back(file);
       }
     }
-    if (closed) due.sealing.push_back(file->inode);
+    if (closed) due.sealing.push_back(file);
     if (seals.to_tell || (closed && everything) || (written && (open_too || closed)))
       due.commit.push_back(file);
   }

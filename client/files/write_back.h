@@ -55,14 +55,14 @@ class WriteBack {
     std::vector<FilePtr> lower;
     std::vector<FilePtr> commit;
     std::vector<FilePtr> give_up;  // closed, and not written for as long as a write may take
-    std::vector<InodeId> sealing;  // answers are expected any moment
+    std::vector<FilePtr> sealing;  // answers are expected any moment
   };
 
   void Main(int64_t started_ns);
   // False if Stop was called.
   bool SleepUntil(Deadline until) CAIRN_EXCLUDES(mu_);
   // Returns the files whose seals are under way.
-  std::vector<InodeId> RunRound(const std::vector<FilePtr>& files, Round round);
+  std::vector<FilePtr> RunRound(const std::vector<FilePtr>& files, Round round);
   // Seals what is idle; sorts the files into those whose lease can be lowered, those to be committed, and
   // those not yet.
   Due FindDue(const std::vector<FilePtr>& files, Round round);

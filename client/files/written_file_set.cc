@@ -41,13 +41,4 @@ std::vector<FilePtr> WrittenFileSet::Files() {
   return files;
 }
 
-std::vector<FilePtr> WrittenFileSet::Files(const std::vector<InodeId>& among) {
-  std::vector<FilePtr> files;
-  MutexLock lock(mu_);
-  for (const InodeId inode : among) {
-    if (const auto found = by_inode_.find(inode); found != by_inode_.end()) files.push_back(found->second);
-  }
-  return files;
-}
-
 }  // namespace cairn::client

@@ -23,7 +23,6 @@ class WrittenFileSet {
   void Clear();
 
   std::vector<FilePtr> Files();
-  std::vector<FilePtr> Files(const std::vector<InodeId>& among);
 
  private:
   Mutex mu_;

@@ -1,9 +1,7 @@
 #include "client/ops/rename_sync.h"
 
 #include <chrono>
-#include <mutex>
 #include <utility>
-#include <vector>
 
 #include "client/client.h"
 #include "client/interrupt.h"
@@ -58,22 +56,13 @@ Status RenameSync::SyncWritten(const FilePtr& file) {
   const auto sync = [&] { synced = SyncWhileAdvancing(*file->data); };
   Status told;
   if (HoldsAttributes(*file)) {
-    told = CommitDuring(file, sync);
+    told = ports_.commits->Commit(file, sync);
   } else {
     sync();
   }
   CAIRN_RETURN_IF_ERROR(synced);
   if (!told.ok() || file->data->CommitIsRecoverable(/*times_too=*/false)) return told;
-  return CommitDuring(file, [] {});
-}
-
-Status RenameSync::CommitDuring(const FilePtr& file, const std::function<void()>& meanwhile) const {
-  std::unique_lock order(file->order_mu, std::defer_lock);
-  CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
-  std::vector items{ports_.commits->Take(file)};
-  ports_.commits->SendDuring(items, meanwhile);
-  if (!items.front().result.ok()) ports_.commits->Restore(items.front());
-  return items.front().result;
+  return ports_.commits->Commit(file);
 }
 
 void RenameSync::CountUnsynced(const std::string& name, const Status& why) {

@@ -9,7 +9,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <string>
 
 #include "client/files/commit_sender.h"
@@ -40,9 +39,8 @@ class RenameSync {
   uint64_t unsynced() const { return unsynced_; }
 
  private:
-  // These two inside the gate, under the write lease.
+  // Inside the gate, under the write lease.
   Status SyncWritten(const FilePtr& file);
-  Status CommitDuring(const FilePtr& file, const std::function<void()>& meanwhile) const;
 
   const Ports ports_;
   std::atomic<uint64_t> unsynced_{0};

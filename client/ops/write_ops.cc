@@ -17,6 +17,13 @@ bool MayBeCarriedOut(StatusCode code) {
          code == StatusCode::kUnavailable;
 }
 
+// The leases have lapsed while the file has uncommitted attributes. Only the master can say whether they are lost.
+bool NeedsVerdict(const Session& session, OpenFile& file) {
+  if (session.LeasesValid()) return false;
+  MutexLock lock(file.mu);
+  return file.uncommitted.AtRisk(session.answered_renewal());
+}
+
 Remainder RemainderOf(Status status) {
   if (status.ok()) return nullptr;
   return [status = std::move(status)] { return status; };
@@ -267,7 +274,7 @@ Status WriteOps::Acknowledge(OpenHandle& handle) {
   if (!handle.flags.write) return Status::Ok();
   Status status = rules_.Hold(ClientRule::kCloseWaitsForQuorum) ? FlushFile(handle) : Status::Ok();
   if (status.ok()) commits_->TellHole(handle.file);
-  if (status.ok()) status = gate_->AwaitVerdict(*handle.file);
+  if (status.ok() && NeedsVerdict(*session_, *handle.file)) status = session_->WaitLeasesValid(TimeLeftMs(request_timeout_ms_));
   const Status pending = handles_->TakeError(handle);
   return pending.ok() ? status : pending;
 }
@@ -277,7 +284,7 @@ void WriteOps::FlushThen(Handle number, Confirmed done) {
   const HandlePtr handle = handles_->Find(number);
   if (!handle) return done(RemainderOf(BadHandle()));
   if (!handle->flags.write) return done(nullptr);
-  if (gate_->NeedsVerdict(*handle->file) || EndsInHole(*handle->file)) return done([this, number] { return Flush(number); });
+  if (NeedsVerdict(*session_, *handle->file) || EndsInHole(*handle->file)) return done([this, number] { return Flush(number); });
   if (handle->file->data->Clean()) return done(RemainderOf(handles_->TakeError(*handle)));
   handle->file->data->FlushThen([this, number, open = handle.get(), done = std::move(done)](bool confirmed) {
     done(confirmed ? RemainderOf(handles_->TakeError(*open)) : [this, number] { return Flush(number); });

@@ -40,7 +40,9 @@ TEST_P(LostAttributesTest, FailACloseThatComesBeforeTheClientKnows) {
   const InterruptScope scope(nullptr, [this, first = true]() mutable {
     if (std::exchange(first, false)) master.ForgetSessions();
   });
-  EXPECT_EQ(client_->Close(file_.handle).code(), StatusCode::kIoError);
+  const StatusCode closed = client_->Close(file_.handle).code();
+  const bool committed = master.AttrOf(file_.entry.attr.inode.value()).size() != 0;  // by close, just in time
+  EXPECT_TRUE(closed == StatusCode::kIoError || (committed && closed == StatusCode::kOk));
 }
 
 TEST_P(LostAttributesTest, FailTheNextFsyncOfAFileThatWasClosed) {
