@@ -2,9 +2,11 @@
 
 #include <unistd.h>
 
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string_view>
+#include <system_error>
 
 #include "common/clock.h"
 #include "fuse/thread_calls.h"
@@ -54,6 +56,15 @@ std::optional<Process> ProcessOf(pid_t thread) {
   const std::optional<uint64_t> ticks = ParseStartTicks(ReadProcessEntry(status.id, "stat"));
   if (!ticks) return Process();
   return Process{status.id, static_cast<int64_t>(*ticks) * (kNanosPerSecond / sysconf(_SC_CLK_TCK))};
+}
+
+bool RunsBash(const Process& process) {
+  std::error_code unreadable;
+  const std::string name =
+      std::filesystem::read_symlink("/proc/" + std::to_string(process.id) + "/exe", unreadable).filename();
+  const std::string_view program =
+      std::string_view(name).substr(0, name.find_first_of(" -"));  // "bash (deleted)", "bash-static"
+  return program == "bash";
 }
 
 }  // namespace cairn::fuse

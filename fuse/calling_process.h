@@ -20,6 +20,7 @@ struct Process {
 
 // Empty if the thread runs no program, as within exit and exec. Nobody sees the result of its request then.
 std::optional<Process> ProcessOf(pid_t thread);
+bool RunsBash(const Process& process);
 
 // Parse /proc/PID/status and /proc/PID/stat, as described in proc(5).
 struct ProcessStatus {

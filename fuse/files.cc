@@ -275,9 +275,9 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
 void Flush(fuse_req_t req, fuse_ino_t ino, fuse_file_info* file) {
   FileSystem& fs = FileSystemOf(req);
   RequestScope scope(req);
-  const auto answer = [&fs, req, inode = fs.ToInode(ino), handle = HandleOf(file)](const Status& status, bool may_wait) {
+  const auto answer = [&fs, req, inode = fs.ToInode(ino), handle = HandleOf(file), owner = file->lock_owner](const Status& status, bool may_wait) {
     if (!may_wait && fs.losses().Any(handle)) return false;
-    fs.ReplyStatus(req, "close", inode, may_wait ? fs.losses().AtClose(handle, fuse_req_ctx(req)->pid, status) : status);
+    fs.ReplyStatus(req, "close", inode, may_wait ? fs.losses().AtClose(handle, fuse_req_ctx(req)->pid, owner, status) : status);
     return true;
   };
   fs.append_calls().Closing(fs.ToInode(ino), fuse_req_ctx(req)->pid);

@@ -40,16 +40,16 @@ bool LossMarks::TellsSync(int64_t loss_ns, const Process& process) {
   return true;
 }
 
-bool LossMarks::TellsClose(int64_t loss_ns, const Process& process, int descriptor, int64_t now_ns) {
+bool LossMarks::TellsClose(int64_t loss_ns, const Process& process, const Close& close, int64_t now_ns) {
   Advance(loss_ns);
   if (!Concerns(process)) return false;
-  if (process.hidden()) {
-    if (hidden_until_ns_ == 0) hidden_until_ns_ = now_ns + kHiddenClosesNanos;
-    return now_ns < hidden_until_ns_;
-  }
-  const Listener listener{process.id, process.started_ns, descriptor};
+  if (process.hidden() && hidden_until_ns_ == 0) hidden_until_ns_ = now_ns + kHiddenClosesNanos;
+  if (process.hidden() && now_ns >= hidden_until_ns_) return false;
+  const Listener listener{process.id,
+                          process.hidden() ? static_cast<int64_t>(close.owner) : process.started_ns,
+                          close.descriptor};
   if (told_.contains(listener)) return false;
-  if (descriptor != kUnknownDescriptor) Remember(listener);
+  if (close.descriptor != Close::kUnseen) Remember(listener);
   return true;
 }
 

@@ -27,15 +27,20 @@ namespace cairn::fuse {
 
 class LossMarks {
  public:
-  // Hidden processes cannot be told apart or dated. Their closes fail for this long after the first one.
+  // Hidden processes cannot be dated. They are told for this long after the first one.
   static constexpr int64_t kHiddenClosesNanos = 60 * kNanosPerSecond;
-  static constexpr int kUnknownDescriptor = -1;
+  struct Close {
+    static constexpr int kUnknown = -1;  // the call is hidden, so its process is told once
+    static constexpr int kUnseen = -3;   // nobody gets the result
+
+    int descriptor = kUnknown;
+    uint64_t owner = 0;  // the kernel's name for the process's table of descriptors
+  };
 
   // Each returns whether the call is to fail.
   bool TellsWrite(int64_t loss_ns);
   bool TellsSync(int64_t loss_ns, const Process& process);
-  // `descriptor` is known only if the process is sure to see the result.
-  bool TellsClose(int64_t loss_ns, const Process& process, int descriptor, int64_t now_ns);
+  bool TellsClose(int64_t loss_ns, const Process& process, const Close& close, int64_t now_ns);
 
   bool Synced(int64_t loss_ns) const { return sync_told_ && loss_ns <= loss_ns_; }
 
@@ -43,7 +48,8 @@ class LossMarks {
   void Import(const proto::KernelHandover_LossMarks& record);
 
  private:
-  using Listener = std::tuple<pid_t, int64_t, int>;  // a process's id and start, and one of its descriptors
+  using Listener =
+      std::tuple<pid_t, int64_t, int>;  // a process's id, its start or Close::owner, a descriptor
 
   void Advance(int64_t loss_ns);
   void Remember(const Listener& listener);

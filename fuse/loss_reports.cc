@@ -51,25 +51,29 @@ Status LossReports::AtSync(client::Handle handle, pid_t thread, Status outcome) 
   return outcome;
 }
 
-Status LossReports::AtClose(client::Handle handle, pid_t thread, Status outcome) {
+Status LossReports::AtClose(client::Handle handle, pid_t thread, uint64_t lock_owner, Status outcome) {
   client::DataLoss loss = client_->LastLoss(handle);
   if (!loss.of_writer) loss = {};
   const client::DataLoss page = RefusedPage(handle);
   const bool lost = loss.at_ns != 0 || page.at_ns != 0;
   if (!lost && outcome.ok()) return outcome;
   const std::optional<Process> process = ProcessOf(thread);
-  if (!process) return outcome;
+  // Bash passes on no error of close. But after one it stops undoing a command's redirections, and the rest
+  // of the script writes to the wrong file.
+  if (!process || RunsBash(*process)) return outcome;
   const CurrentCall call = calls_.CurrentOfSender(thread, /*may_be_async=*/false);
-  const int descriptor = call.closes ? call.fd : LossMarks::kUnknownDescriptor;
+  LossMarks::Close close{.owner = lock_owner};
+  if (call.kind != CurrentCall::Kind::kHidden)
+    close.descriptor = call.closes ? call.fd : LossMarks::Close::kUnseen;
   // The program may take EINTR for success, and a process that started after the loss did not cause it.
   bool seen = !lost && outcome.code() != StatusCode::kInterrupted;
   if (lost) {
     const int64_t now_ns = clock_->NowNanos();
     const MutexLock lock(mu_);
     Reports& reports = Of(handle);
-    if (page.at_ns != 0 && reports.pages.TellsClose(page.at_ns, *process, descriptor, now_ns))
+    if (page.at_ns != 0 && reports.pages.TellsClose(page.at_ns, *process, close, now_ns))
       outcome = page.status;
-    seen = loss.at_ns != 0 && reports.data.TellsClose(loss.at_ns, *process, descriptor, now_ns);
+    seen = loss.at_ns != 0 && reports.data.TellsClose(loss.at_ns, *process, close, now_ns);
     if (seen) outcome = loss.status;
   }
   if (seen && call.closes) client_->NoteFailureSeen(handle);

@@ -31,7 +31,7 @@ class LossReports {
   Status AtWrite(client::Handle handle);
   // These return the answer, given the call's own outcome. They may wait if that is an error, or if Any.
   Status AtSync(client::Handle handle, pid_t thread, Status outcome);
-  Status AtClose(client::Handle handle, pid_t thread, Status outcome);
+  Status AtClose(client::Handle handle, pid_t thread, uint64_t lock_owner, Status outcome);
   bool Any(client::Handle handle);
   // After a page of a file that serves as shared memory was read. Such programs make no call that could fail
   // before they act on its older bytes: SQLite would overwrite a commit. So the page is refused while one of

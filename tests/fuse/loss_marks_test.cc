@@ -22,25 +22,26 @@ constexpr int64_t kLoss = 1'000;
 constexpr Process kParent{10, 100};
 constexpr Process kOldChild{11, 900};
 constexpr Process kYoungChild{12, 1'100};
-constexpr int kUnseen = LossMarks::kUnknownDescriptor;
+constexpr int kUnseen = LossMarks::Close::kUnseen;
+constexpr int kUnknown = LossMarks::Close::kUnknown;
 
 TEST(LossMarksTest, WriteCloseAndSyncEachReportOnce) {
   LossMarks marks;
   for (const int64_t loss : {kLoss, kLoss + 1}) {
     for (const bool first : {true, false}) EXPECT_EQ(marks.TellsWrite(loss), first);
-    for (const bool first : {true, false}) EXPECT_EQ(marks.TellsClose(loss, kParent, 3, 0), first);
+    for (const bool first : {true, false}) EXPECT_EQ(marks.TellsClose(loss, kParent, {3}, 0), first);
     for (const bool first : {true, false}) EXPECT_EQ(marks.TellsSync(loss, kParent), first);
   }
 }
 
 TEST(LossMarksTest, NoCloseTakesTheReportOfAnother) {
   LossMarks marks;
-  EXPECT_FALSE(marks.TellsClose(kLoss, kYoungChild, 3, 0));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kOldChild, 3, 0));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, kUnseen, 0));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, kUnseen, 0));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, 4, 0));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, 3, 0));
+  EXPECT_FALSE(marks.TellsClose(kLoss, kYoungChild, {3}, 0));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kOldChild, {3}, 0));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, {kUnseen}, 0));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, {kUnseen}, 0));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, {4}, 0));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, {3}, 0));
   EXPECT_TRUE(marks.TellsWrite(kLoss));
 }
 
@@ -48,9 +49,9 @@ TEST(LossMarksTest, ASyncTellsItsOwnProcessForGoodAndNoOther) {
   LossMarks marks;
   EXPECT_TRUE(marks.TellsSync(kLoss, kOldChild));
   EXPECT_FALSE(marks.TellsWrite(kLoss));
-  EXPECT_FALSE(marks.TellsClose(kLoss, kOldChild, 3, 0));
+  EXPECT_FALSE(marks.TellsClose(kLoss, kOldChild, {3}, 0));
   EXPECT_FALSE(marks.TellsSync(kLoss, kYoungChild));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, 3, 0));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, {3}, 0));
   EXPECT_TRUE(marks.TellsSync(kLoss, kParent));
 }
 
@@ -59,10 +60,10 @@ TEST(LossMarksTest, TheFirstSyncFailsInAnyProcess) { EXPECT_TRUE(LossMarks().Tel
 TEST(LossMarksTest, HiddenProcessesAreToldForAMinuteAfterTheFirst) {
   LossMarks marks;
   const int64_t first = 3'600 * kNanosPerSecond;
-  EXPECT_TRUE(marks.TellsClose(kLoss, {}, kUnseen, first));
-  EXPECT_TRUE(marks.TellsClose(kLoss, {}, kUnseen, first + LossMarks::kHiddenClosesNanos - 1));
-  EXPECT_FALSE(marks.TellsClose(kLoss, {}, kUnseen, first + LossMarks::kHiddenClosesNanos));
-  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, 3, 2 * first));
+  for (const bool once : {true, false}) EXPECT_EQ(marks.TellsClose(kLoss, {}, {kUnknown, 1}, first), once);
+  EXPECT_TRUE(marks.TellsClose(kLoss, {}, {kUnknown, 2}, first + LossMarks::kHiddenClosesNanos - 1));
+  EXPECT_FALSE(marks.TellsClose(kLoss, {}, {kUnknown, 3}, first + LossMarks::kHiddenClosesNanos));
+  EXPECT_TRUE(marks.TellsClose(kLoss, kParent, {3}, 2 * first));
 }
 
 TEST(LossMarksTest, ARestartChangesNoAnswer) {
@@ -77,7 +78,7 @@ TEST(LossMarksTest, ARestartChangesNoAnswer) {
       const auto call = [&, kind = random() % 4, fd = static_cast<int>(random() % 3) - 1](LossMarks& marks) {
         if (kind == 0) return marks.TellsWrite(loss);
         if (kind == 1) return marks.TellsSync(loss, process);
-        return marks.TellsClose(loss, process, fd, step * 10 * kNanosPerSecond);
+        return marks.TellsClose(loss, process, {fd}, step * 10 * kNanosPerSecond);
       };
       ASSERT_EQ(call(restarted), call(plain)) << "seed " << seed;
       proto::KernelHandover::LossMarks record;

@@ -125,6 +125,20 @@ def test_a_later_fsync_reports_what_the_exit_of_a_writer_has_dropped(cluster):
     assert [cluster.syncs(name) for name in ("exited", "exited", "rewritten")] == [False, True, True]
 
 
+def test_bash_still_undoes_redirections(cluster):
+    log = cluster.open("bash.log", os.O_APPEND)
+    report = cluster.scratch / "report"
+    script = 'read; echo lost || echo lost; echo data >"$1" 2>&1; echo later'
+    with subprocess.Popen(["bash", "-c", script, "bash", report], stdin=subprocess.PIPE, stdout=log,
+                          stderr=log) as shell:
+        with cluster.losing("bash.log"):
+            os.write(log, b"lost\n")
+        shell.communicate(b"\n")
+    assert report.read_text() == "data\n"
+    assert cluster.read("bash.log").endswith(b"later\n")
+    assert fails(os.close, log)
+
+
 def test_a_command_fails_if_its_output_is_lost(cluster):
     output = cluster.open("output")
     copy = cluster.command("cp", "-q", "-", "cairn:/v/input")
