@@ -1,7 +1,7 @@
 # The deterministic simulator of the replication protocol: library, command and tests (docs/development/simulator.md).
 cairn_library(cairn_sim
   SOURCES case_counts.cc checker.cc client.cc master.cc master_changes.cc server.cc simulation.cc world.cc
-  DEPS cairn_replication)
+  DEPS cairn_replication fmt::fmt)
 
 # The operating system of the service simulator. Whatever links it gets its versions of the calls in os/*_calls.cc.
 set(calls os/machine_calls.cc os/socket_calls.cc os/thread_calls.cc)

@@ -119,6 +119,16 @@ TEST_F(FileHistoryTest, ACopyShowsWhatItsSourceHeldDuringTheCall) {
   EXPECT_EQ(Sees(during), "");
 }
 
+TEST_F(FileHistoryTest, ManyUnfinishedCopiesBetweenTwoFilesAreJudgedAtOnce) {
+  FileHistory other(&timeline_);
+  const FileChange& own = Acknowledged();
+  for (int i = 0; i < 20; ++i) {
+    other.BeginCopy(writer_, 0, 1, history_, 0);
+    history_.BeginCopy(writer_, 0, 1, other, 0);
+  }
+  EXPECT_EQ(Sees(own), "");
+}
+
 TEST_F(FileHistoryTest, GrowthByACopiedHoleIsLostOnlyWithAClient) {
   FileHistory source(&timeline_);
   const FileChange& own = Acknowledged();

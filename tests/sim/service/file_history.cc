@@ -117,14 +117,13 @@ bool FileHistory::Explains(const FileChange& change, uint64_t at, Cell cell) {
   if (change.kind != kCopy)
     return change.value == cell.write && (cell == Cell() || *change.first + cell.index == at);
   // True for now, since two copies that run at once may be each other's sources.
-  const auto [known, fresh] = explained_.try_emplace({change.began, at, cell.write, cell.index}, true);
-  if (!fresh) return known->second;
+  Verdict& known = explained_[{change.began, at, cell.write, cell.index}];
+  if (known.valid_through >= reads_) return known.explains;
   const Tick ended = std::min(change.ended, change.process->died);
+  known = {.explains = true, .valid_through = ended == kNever ? reads_ : UINT64_MAX};
   const Observation read{change.name, change.process, change.began, ended, /*binds=*/false, /*real=*/false};
-  const bool explains = known->second =
-      change.source->ObserveCell(at - *change.first + change.source_first, cell, read).empty();
-  if (ended == kNever) explained_.erase(known);
-  return explains;
+  known.explains = change.source->ObserveCell(at - *change.first + change.source_first, cell, read).empty();
+  return known.explains;
 }
 
 std::string FileHistory::ObserveCell(uint64_t at, Cell cell, const Observation& read) {
@@ -148,6 +147,7 @@ std::string FileHistory::ObserveCell(uint64_t at, Cell cell, const Observation& 
 std::string FileHistory::Observe(const FileView& view, const Observation& read) {
   const uint64_t end = view.first + view.cells.size();
   Grow(end);
+  ++reads_;
   for (uint64_t at = view.first; at < (view.at_end ? cells_.size() : end); ++at) {
     const std::string wrong = ObserveCell(at, at < end ? view.cells[at - view.first] : Cell(), read);
     if (!wrong.empty())

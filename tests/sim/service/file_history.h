@@ -76,6 +76,11 @@ class FileHistory {
   bool IsLast(const FileChange& change) const;
 
  private:
+  struct Verdict {
+    bool explains = false;
+    uint64_t valid_through = 0;  // as reads_. The source of a copy that is still running can change
+  };
+
   void Grow(uint64_t cells);
   void Place(FileChange& change, uint64_t first);
   std::string ObserveCell(uint64_t at, Cell cell, const Observation& read);
@@ -95,7 +100,8 @@ class FileHistory {
   std::vector<const FileChange*> copies_;
   // By copy, position, and the cell's write and index. Chains of copies would take exponential time
   // otherwise.
-  std::map<std::tuple<Tick, uint64_t, uint32_t, uint16_t>, bool> explained_;
+  std::map<std::tuple<Tick, uint64_t, uint32_t, uint16_t>, Verdict> explained_;
+  static inline uint64_t reads_ = 0;  // of all files, since copies lead from one to another
 };
 
 }  // namespace cairn::sim::service
