@@ -269,6 +269,8 @@ class Client {
   virtual DataLoss LastLoss(Handle) { return {}; }
   // With caller_reports_losses: a program has certainly seen a call fail, so the Fsync of a later open does not repeat that.
   virtual void NoteFailureSeen(Handle) {}
+  // Likewise: a Write that no program waits for has failed, and counts as a loss. False: the caller has to report it.
+  virtual bool NoteLostWrite(Handle, const Status&) { return false; }
   // The end of a mount: every dirty file as Fsync, then all disks as SyncEverything, which only warns if some do not answer.
   virtual Status SyncAll() = 0;
   // What anybody has closed or flushed so far is on the disks of all chunkservers that are up, and at the master. Names those that do not say so.

@@ -51,12 +51,6 @@ void SetHandle(FileSystem& fs, fuse_file_info* file, InodeId inode, client::Hand
   if ((file->flags & O_ACCMODE) == O_RDWR && may_be_mapped) fs.shared_mappings().Opened(inode, file->fh);
 }
 
-std::vector<client::Handle> MappableHandles(FileSystem& fs, InodeId inode) {
-  std::vector<client::Handle> handles;
-  for (const uint64_t fh : fs.shared_mappings().HandlesOf(inode)) handles.push_back(HandleOf(fh));
-  return handles;
-}
-
 void Unset(FileSystem& fs, InodeId inode, const fuse_file_info* file) {
   fs.sizes().Released(inode);
   fs.shared_mappings().Released(file->fh);
@@ -158,7 +152,12 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
   const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, ToStatusFlags(file->flags)); };
   ReplyWatch::Pending pending;
   const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, buffer, std::cref(read), &pending) : read();
-  const Status filled = got.ok() && shared_memory ? fs.losses().AtFill(HandleOf(file), MappableHandles(fs, fs.ToInode(ino))) : got.status();
+  Status filled = got.status();
+  if (shared_memory) {
+    for (const uint64_t mappable : fs.shared_mappings().HandlesOf(fs.ToInode(ino))) {
+      if (filled.ok()) filled = fs.losses().AtFill(HandleOf(file), HandleOf(mappable));
+    }
+  }
   if (!filled.ok()) return fs.ReplyError(req, "read", fs.ToInode(ino), filled);
   std::vector<iovec> parts = lent.Parts(*got);
   if (parts.empty()) parts.push_back({buffer.data(), 0});  // libfuse passes the array to memcpy
@@ -189,11 +188,13 @@ struct WriteAnswer {
       return true;
     }
     fs.sizes().FailExtension(inode, extension);
-    if (writes_back) {
-      for (const client::Handle mappable : MappableHandles(fs, inode)) fs.losses().OnPageRefused(mappable, written);
-    } else {
-      (void)fs.losses().AtWrite(handle);  // the program's next attempt does not fail for the same loss
+    // The kernel would report a refused page at the first close of any process, and at no other.
+    if (writes_back && fs.client().NoteLostWrite(handle, written)) {
+      fs.errors().Report("write of mapped pages", inode, written);
+      fuse_reply_write(req, size);
+      return true;
     }
+    (void)fs.losses().AtWrite(handle);  // the program's next attempt does not fail for the same loss
     // So that the program's next attempt works.
     if (stale_size) (void)fs.sizes().Settle({inode, fuse_req_ctx(req)->pid}, KernelSizes::Purpose::kStat, AttributesFor(req, inode));
     fs.ReplyError(req, "write", inode, written);
@@ -265,7 +266,6 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   // The kernel keeps refused pages as clean ones. They are dropped after the answer, which dropping waits for.
   std::optional<StalePages::Write> refused;
   if (file->writepage != 0 && written.code() == StatusCode::kQuotaExceeded) {
-    fs.errors().Report("write of mapped pages", inode, written);  // for close, the kernel turns EDQUOT into EIO
     refused.emplace(fs.stale_pages(), inode, at, at + size);
     fs.stale_pages().Reading(inode);
   }

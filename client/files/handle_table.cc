@@ -98,6 +98,17 @@ Status HandleTable::TakeError(OpenHandle& handle) {
   return fresh ? failures.latest : handle.own_loss.status;
 }
 
+bool HandleTable::NoteLostWrite(Handle handle, const Status& why) {
+  const HandlePtr open = caller_reports_losses_ ? Find(handle) : nullptr;
+  if (!open) return false;
+  MutexLock lock(open->file->mu);
+  // A program would take EINTR for a reason to try again.
+  AddLoss(*open->file,
+          why.code() == StatusCode::kInterrupted ? Status(StatusCode::kIoError, why.message()) : why,
+          Lost::kBytes);
+  return true;
+}
+
 HandleTable::Contents HandleTable::Export() {
   MutexLock lock(mu_);
   return {by_number_, next_handle_};

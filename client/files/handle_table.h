@@ -44,6 +44,8 @@ class HandleTable {
   // The file's latest write-behind failure, once per handle. Call it only for an error that the
   // program will get.
   Status TakeError(OpenHandle& handle);
+  // As in Client.
+  bool NoteLostWrite(Handle handle, const Status& why);
 
   // For a handover.
   struct Contents {

@@ -23,16 +23,6 @@ bool WaitForChange(OpenFile& file) CAIRN_REQUIRES(file.mu) {
 
 Status InterruptedAtGate() { return {StatusCode::kInterrupted, "interrupted while a lease is given back"}; }
 
-void AddLoss(OpenFile& file, Status status, Lost what) CAIRN_REQUIRES(file.mu) {
-  FileFailures& failures = file.failures;
-  failures.latest = status;
-  failures.loss_number = ++failures.number;
-  failures.loss = {std::max(file.shared.clock->NowNanos(), failures.loss.at_ns + 1), std::move(status)};
-  // As on Linux, an error that was seen is not repeated to later opens.
-  const bool told = failures.sure_handles > 0 || (what == Lost::kBytes && failures.seen);
-  if (!told) file.shared.untold.Add(file.inode, what);
-}
-
 }  // namespace
 
 Result<FileUse> EnterGate(const FilePtr& file, Deadline deadline) {
@@ -145,10 +135,21 @@ void AwaitReturned(OpenFile& file) {
   }
 }
 
+void AddLoss(OpenFile& file, Status status, Lost what, int64_t at_ns) {
+  FileFailures& failures = file.failures;
+  failures.latest = status;
+  failures.loss_number = ++failures.number;
+  failures.loss = {std::max(at_ns != 0 ? at_ns : file.shared.clock->NowNanos(), failures.loss.at_ns + 1),
+                   std::move(status)};
+  // As on Linux, an error that was seen is not repeated to later opens.
+  const bool told = failures.sure_handles > 0 || (what == Lost::kBytes && failures.seen);
+  if (!told) file.shared.untold.Add(file.inode, what);
+}
+
 void CountFailures(OpenFile& file) {
   const WriteError error = file.data->LastWriteError();
   const WriteError before = std::exchange(file.failures.of_data, error);
-  if (error.losses != before.losses) return AddLoss(file, error.status, Lost::kBytes);
+  if (error.losses != before.losses) return AddLoss(file, error.status, Lost::kBytes, error.lost_ns);
   if (error.number == before.number) return;
   ++file.failures.number;
   file.failures.latest = error.status;

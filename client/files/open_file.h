@@ -244,6 +244,8 @@ bool AttachUnusedLease(OpenFile& file, const HeldLease& granted, LeaseCache& cac
 // A request would overtake the answer to a recall that is not sent yet. Waits a few seconds at most.
 void AwaitReturned(OpenFile& file);
 
+// `at_ns` 0: now.
+void AddLoss(OpenFile& file, Status status, Lost what, int64_t at_ns = 0) CAIRN_REQUIRES(file.mu);
 // Brings OpenFile::failures up to date with the data.
 void CountFailures(OpenFile& file) CAIRN_REQUIRES(file.mu);
 // Counts a loss if uncommitted attributes are at risk.

@@ -240,6 +240,9 @@ class ClientImpl final : public Client {
   void NoteFailureSeen(Handle handle) override {
     if (const HandlePtr open = handles_.Find(handle)) client::NoteFailureSeen(*open);
   }
+  bool NoteLostWrite(Handle handle, const Status& why) override {
+    return handles_.NoteLostWrite(handle, why);
+  }
   Status SyncAll() override;
   Status SyncEverything() override;
   Status ReportRollbacks(const Caller& caller, InodeId inode) override {

@@ -111,7 +111,8 @@ void Membership::ApplyConfiguration(ChunkState& chunk, const ChunkPlace& place) 
   if (chunk.index >= shape_.shrinking_from())
     return;  // it is being cut off; if not after all, the writer asks again
   if (const Status applied = chunk.writer->Reconfigure(place.config); !applied.ok()) {
-    failures_.Note(chunk, applied);
+    CAIRN_LOG(Error, "inode {}: {}", ToString(inode_), applied.ToString());
+    failures_.NoteLoss(applied);
     return lease_.Lose(applied);
   }
   ++counters_.reconfigurations;

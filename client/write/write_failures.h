@@ -37,6 +37,7 @@ class WriteFailures {
   void NoteLoss(const Status& status) CAIRN_REQUIRES(FileRole::kLock) {
     ++write_error_.number;
     ++write_error_.losses;
+    write_error_.lost_ns = monitor_.Now();
     write_error_.status = status;
   }
   const WriteError& last() const CAIRN_REQUIRES(FileRole::kLock) { return write_error_; }

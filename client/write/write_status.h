@@ -15,6 +15,7 @@ struct WriteError {
   uint64_t number = 0;  // failures so far
   Status status;
   uint64_t losses = 0;  // those of them that lost changes for good; after the others the data is retried
+  int64_t lost_ns = 0;  // when the latest of those was noticed
 };
 
 struct IdleSeals {

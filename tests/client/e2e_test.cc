@@ -411,7 +411,7 @@ TEST_F(EndToEnd, ATruncationIsOneRequest) {
       expected.resize(30'000);
       EXPECT_TRUE(ReadFile(*b, name) == expected) << name;
     }
-    EXPECT_EQ(fewest, 1u) << size;
+    EXPECT_EQ(fewest, size > 10'000 ? 2u : 1u) << size;  // close commits growth, which no replica knows of
   }
 }
 

@@ -1,9 +1,10 @@
 """Disks that drop out and are mounted again have lost their cache, although no machine has booted."""
 
+import os
 from collections.abc import Callable
 
 import pytest
-from harness import run
+from harness import error_of, run, wait_until
 from power_site import PowerSite
 
 Start = Callable[..., PowerSite]
@@ -37,6 +38,22 @@ def test_files_that_lost_writes_are_short_and_listed(start: Start, end: str) -> 
     site.boot(reboot=False)
     assert {each["path"] for each in site.rolled_back()} == {"/sealed", "/open"}
     assert [(site.top / name).read_text() for name in ("sealed", "open")] == ["synced "] * 2
+
+
+def test_a_writer_that_survives_is_told_although_it_has_started_a_child(start: Start) -> None:
+    site = start(periodic_sync=False)
+    for name in "abc":  # on a busy machine, the chunk may be sealed before the cut
+        file = os.open(site.top / name, os.O_WRONLY | os.O_CREAT)
+        os.write(file, b"unsynced")
+        os.close(os.dup(file))
+        site.cut(*site.chunkservers)
+        site.boot(*site.chunkservers, reboot=False)
+        if wait_until(lambda: "went back to" in site.log("mount"), 30):
+            break
+        os.close(file)
+    run("true")
+    assert [error_of(os.write, file, b"x") for _ in range(2)] == ["EIO", None]
+    assert error_of(os.close, file) == "EIO"
 
 
 def test_a_write_is_found_whose_lease_went_with_the_masters_disk(start: Start) -> None:
