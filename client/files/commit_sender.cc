@@ -177,9 +177,7 @@ void CommitSender::TellHole(const FilePtr& file) {
   if (!EndsInHole(*file) || !Connected()) return;
   const Result<FileUse> use = EnterIfWriting(file, DeadlineAfter(request_timeout_ms_));
   // Write-back repeats it, and a refusal counts as a loss.
-  if (use.ok() && *use)
-    (void)Commit(
-        file, [] {}, std::min(kCommitTimeoutMs, request_timeout_ms_));
+  if (use.ok() && *use) (void)Commit(file, [] {}, std::min(kCommitTimeoutMs, request_timeout_ms_));
 }
 
 Status CommitSender::TellRights(InodeId inode) {

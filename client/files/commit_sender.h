@@ -51,8 +51,7 @@ class CommitSender {
 
   // Inside the gate: commits what is pending, and runs `meanwhile` while the master is at work. Takes
   // order_mu. A `timeout_ms` of 0 is the session's.
-  Status Commit(
-      const FilePtr& file, const std::function<void()>& meanwhile = [] {}, int64_t timeout_ms = 0);
+  Status Commit(const FilePtr& file, const std::function<void()>& meanwhile = [] {}, int64_t timeout_ms = 0);
 
   bool Connected() const { return session_->Connected(); }
   // For the session's reader: the reply to any commits, also if their sender has given up.

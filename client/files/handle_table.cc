@@ -5,8 +5,7 @@
 namespace cairn::client {
 namespace {
 
-void MarkSeen(OpenHandle& handle) CAIRN_REQUIRES(handle.file->mu) {
-  OpenFile& file = *handle.file;
+void MarkSeen(OpenFile& file, OpenHandle& handle) CAIRN_REQUIRES(file.mu) {
   const uint64_t before = std::exchange(handle.failures_seen, file.failures.number);
   const bool inherited = !std::exchange(handle.own_loss_taken, true);
   if (inherited || file.failures.loss_number > before) (void)file.shared.untold.Take(file.inode);
@@ -94,7 +93,7 @@ Status HandleTable::TakeError(OpenHandle& handle) {
   if (!(fresh || inherited) || !rules_.Hold(ClientRule::kLossIsTold)) return Status::Ok();
   if (rules_.Hold(ClientRule::kLossIsToldOnce)) handle.failures_taken = failures.number;
   if (caller_reports_losses_) return failures.loss_number == failures.number ? Status::Ok() : failures.latest;
-  MarkSeen(handle);
+  MarkSeen(file, handle);
   return fresh ? failures.latest : handle.own_loss.status;
 }
 
@@ -142,8 +141,9 @@ DataLoss LastLoss(OpenHandle& handle) {
 }
 
 void NoteFailureSeen(OpenHandle& handle) {
-  const MutexLock lock(handle.file->mu);
-  MarkSeen(handle);
+  OpenFile& file = *handle.file;
+  const MutexLock lock(file.mu);
+  MarkSeen(file, handle);
 }
 
 Status UnseenError(OpenHandle& handle) {

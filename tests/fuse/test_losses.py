@@ -194,6 +194,7 @@ def test_reports_outlive_a_restart_of_the_mount(cluster):
     assert fails(os.write, written, b"x") and fails(os.fsync, synced)
     for _ in range(2):
         cluster.cairn("mount", "restart", cluster.top.parent)
-    assert not any(waiting_child(os.close, descriptor)() for descriptor in (untold, written, synced))
-    assert [fails(os.write, descriptor, b"x") for descriptor in (untold, written, synced)] == [True, False, False]
-    assert [fails(os.close, descriptor) for descriptor in (untold, written, synced)] == [True, True, False]
+    files = (untold, written, synced)
+    assert not any(waiting_child(os.close, file)() for file in files)
+    assert [fails(os.write, file, b"x") for file in files] == [True, False, False]
+    assert [fails(os.close, file) for file in files] == [True, True, False]

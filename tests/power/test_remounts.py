@@ -46,6 +46,7 @@ def test_a_writer_that_survives_is_told_although_it_has_started_a_child(start: S
         file = os.open(site.top / name, os.O_WRONLY | os.O_CREAT)
         os.write(file, b"unsynced")
         os.close(os.dup(file))
+        site.freeze(*site.chunkservers)
         site.cut(*site.chunkservers)
         site.boot(*site.chunkservers, reboot=False)
         if wait_until(lambda: "went back to" in site.log("mount"), 30):
