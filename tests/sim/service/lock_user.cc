@@ -94,8 +94,6 @@ void LockUser::ChangeLock(const App& app, Program& program) {
                                                                         : nullptr;
   if (outcome != nullptr)
     world.Mark(fmt::format("{} call {}", request.flock ? "a flock" : "an fcntl", outcome));
-  site_.Note(app, call + " " + (outcome != nullptr ? outcome : "failed"),
-             outcome != nullptr ? Status::Ok() : status);
 
   // A failed fcntl changes nothing, but a flock conversion lets go first. A killed caller learns no outcome.
   const bool applied = status.ok() || request.kind == LockKind::kUnlock ||
@@ -116,6 +114,11 @@ void LockUser::ChangeLock(const App& app, Program& program) {
     }
   }
   holds_.insert(holds_.end(), taken_back.begin(), taken_back.end());
+  // The readers that a failed downgrade let in take the lock, and this call may be the one that says so.
+  const bool excused = status.code() == kIoError && site_.timeline.NewMasterSince(program.failed_downgrade) &&
+                       !site_.Judge(Checked::kKeptLocks, Excuse::kDowngradeMetFailover);
+  site_.Note(app, call + " " + (outcome != nullptr ? outcome : "failed"),
+             outcome != nullptr || excused ? Status::Ok() : status);
   if (!status.ok() || request.kind == LockKind::kUnlock) return;
   for (uint64_t byte = request.start; byte <= last; ++byte)
     holds_.push_back({&program, byte, request.kind, asked, site_.timeline.Now()});
