@@ -125,10 +125,11 @@ void LeaseLowering::GiveUpRefusedWrites(InodeId inode) {
 bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only_if_idle, CommitItem* item) {
   if (!CloseGate(*file, only_if_idle ? Patience::kNone : Patience::kUntilInterrupted)) return false;
   HeldLease unusable;
+  bool opened_again = false;
   {
     MutexLock lock(file->mu);
     *item = {.file = file, .keep = keep, .still_open = file->handles > 0};
-    const bool opened_again =
+    opened_again =
         item->still_open && keep != LeaseKind::kNone && (only_if_idle || file->appends.call_lease != 0);
     if (!opened_again) {
       const HeldLease granted = cache_->Lease(file->inode);
@@ -138,7 +139,7 @@ bool LeaseLowering::BeginLowering(const FilePtr& file, LeaseKind keep, bool only
   }
   if (unusable.number != 0) Release(file->inode, unusable.number);
   if (item->lease.kind == LeaseKind::kWrite) return true;
-  written_->Forget(file);
+  if (!opened_again) written_->Forget(file);
   OpenGate(*file);
   return false;
 }
