@@ -55,7 +55,9 @@ class FakeConnector final : public MasterConnector {
   const std::function<Result<std::unique_ptr<MasterStream>>()> open_;
 };
 
-bool IsMutation(const proto::Request& request) { return request.op_case() >= proto::Request::kCreate; }
+bool IsMutation(const proto::Request& request) {
+  return request.op_case() >= proto::Request::kCreate || request.lease().truncate_to_zero();
+}
 
 }  // namespace
 
