@@ -92,8 +92,10 @@ Result<size_t> FileReader::Read(uint64_t offset, std::span<std::byte> buffer) {
       return n;
     }
     if (!MayRetry(status.code())) return status;
-    if (status.code() == StatusCode::kStaleReplica && !lease_.epoch() && YieldsToRecall(began_ns))
-      return LeaseGivenBack();
+    // Newer replicas, or a chunk that is not sealed, may be waiting for that very recall.
+    const bool changing =
+        status.code() == StatusCode::kStaleReplica || status.code() == StatusCode::kUnavailable;
+    if (changing && !lease_.epoch() && YieldsToRecall(began_ns)) return LeaseGivenBack();
     const std::optional<int64_t> retry_ns = deadline.NextAttempt(status.code(), monitor_.Now());
     if (!retry_ns) return FinalError(status);
     layout_.Forget(offset / shape_.chunk_bytes(), (offset + n - 1) / shape_.chunk_bytes());

@@ -214,6 +214,20 @@ TEST(FileDataRead, AnOutdatedLayoutIsReplacedWithoutWaitingForAServerThatIsDown)
   EXPECT_EQ(got, data);
 }
 
+// The master may recall a write lease before its grant has left, and the chunk stays open until the answer.
+TEST(FileDataRead, AReaderOfAnOpenChunkLetsARecallPass) {
+  FakeCluster cluster({.data = {.read_timeout_ms = 5'000}});
+  auto writer = cluster.NewFile();
+  cluster.OpenForWriting(*writer);
+  auto data = Pattern(1000, 15);
+  ASSERT_TRUE(writer->Write(0, data, kNow).ok());
+  ASSERT_TRUE(writer->Flush().ok());
+  auto reader = cluster.NewFile();
+  reader->AttachRead(data.size(), cluster.master().Chunks());
+  reader->ExpediteReads(true);
+  EXPECT_EQ(reader->Read(0, data).code(), StatusCode::kLeaseLost);
+}
+
 // A file whose cached layout names only cs4, which is silent. Nobody has said that it is down.
 std::unique_ptr<FileData> FileOfRemovedServer(FakeCluster& cluster, uint64_t size) {
   auto outdated = cluster.master().Chunks();
