@@ -10,10 +10,7 @@ Status OpenHolds::ReleaseFile(const FilePtr& file) {
   const OpenFileTable::Released released = files_->Release(*file);
   if (!released.last) return Status::Ok();
   if (!released.orphan) {
-    if (released.held_at_master) {
-      // The master no longer needs to keep the file for this session after an unlink.
-      CloseLater(file->inode);
-    }
+    if (released.held_at_master) CloseLater(file->inode);
     return Status::Ok();
   }
   // Others may have it open: what was written goes the way of any closed file's. If nobody has, the master
@@ -21,16 +18,11 @@ Status OpenHolds::ReleaseFile(const FilePtr& file) {
   proto::Request request;
   request.mutable_close_orphans()->add_inodes(file->inode.value());
   const Status closed = master_->CallSystem(std::move(request)).status();
-  if (!closed.ok()) {  // said again by the write-back: its space is kept for this session until then
-    CloseLater(file->inode);
-  }
+  if (!closed.ok()) CloseLater(file->inode);  // its space is kept for this session until then
   return closed;
 }
 
-// Whoever asked for the removal may have been killed meanwhile: the master keeps the file for this session
-// until it is told otherwise.
-void OpenHolds::NoteOrphan(const proto::RemoveResult& result) {
-  const InodeId inode((result.has_replaced_attr() ? result.replaced_attr() : result.inode_attr()).inode());
+void OpenHolds::NoteHeld(InodeId inode) {
   if (!files_->HoldIfOpen(inode)) CloseLater(inode);
 }
 

@@ -21,8 +21,8 @@ class OpenHolds {
   // Undoes OpenFileTable::Open. An error means that the master could not be told about an orphan; that is
   // retried.
   Status ReleaseFile(const FilePtr& file);
-  // A removal made the master hold a file for this session. Does not block.
-  void NoteOrphan(const proto::RemoveResult& result);
+  // The master may hold the file for this session; the hold ends once it is closed. Does not block.
+  void NoteHeld(InodeId inode);
   // Queues the hold for the next CloseHolds, which spares open files. Call it after every message that says
   // a file is open: the last close may have overtaken it.
   void CloseLater(InodeId inode);

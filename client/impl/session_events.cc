@@ -69,12 +69,14 @@ void SessionEvents::OnReply(const proto::Request& request, const proto::Reply& r
   if (request.has_write_back()) commits_->OnReply(request.write_back(), reply);
   if (request.has_get_attr() && reply.leases_size() > 0)
     gate_->NoteReadGrant(InodeId(request.get_attr().inode()));
-  if (reply.remove().orphaned()) holds_->NoteOrphan(reply.remove());
+  // Whoever asked for the removal may have been killed meanwhile.
+  if (const proto::RemoveResult& removed = reply.remove(); removed.orphaned())
+    holds_->NoteHeld(
+        InodeId((removed.has_replaced_attr() ? removed.replaced_attr() : removed.inode_attr()).inode()));
   // With a write lease on a file without a name, the master keeps the file for this session.
   if (const InodeId inode(reply.layout().attr().inode());
-      inode && request.lease().mode() == proto::LEASE_WRITE && reply.layout().attr().nlink() == 0 &&
-      !files_->HoldIfOpen(inode))
-    holds_->CloseLater(inode);
+      inode && request.lease().mode() == proto::LEASE_WRITE && reply.layout().attr().nlink() == 0)
+    holds_->NoteHeld(inode);
   if (reply.leases_size() > 0) evictor_->EvictIfOverBound();
 }
 
@@ -111,13 +113,17 @@ void SessionEvents::OnServers(const google::protobuf::RepeatedPtrField<proto::Se
 void SessionEvents::OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) {
   locks_->OnResumed(reply, restarted);
   for (const uint64_t inode : reply.rejected_claims()) {
-    if (claimed_open_.contains(inode) && !files_->HoldIfOpen(InodeId(inode)))
-      holds_->CloseLater(InodeId(inode));
+    if (claimed_open_.contains(inode)) holds_->NoteHeld(InodeId(inode));
   }
   // A new master grants a claimed write lease again if its return went unanswered, with the hold of OnReply.
   for (const InodeId inode : claimed_writes_) {
     const std::optional<NodeView> view = cache_->Peek(inode);
-    if (restarted && view && view->attr.nlink == 0 && !files_->HoldIfOpen(inode)) holds_->CloseLater(inode);
+    if (restarted && view && view->attr.nlink == 0) holds_->NoteHeld(inode);
+  }
+  // A master that went back in time keeps its holds on what was claimed as open. They may be unknown here:
+  // from an earlier open, or because the file has no name there.
+  if (lost_tail) {
+    for (const uint64_t inode : claimed_open_) holds_->NoteHeld(InodeId(inode));
   }
   purger_->PurgeRejected(reply, restarted, lost_tail);
 }

@@ -383,6 +383,7 @@ void FakeMaster::HandleHello(const std::shared_ptr<Channel>& channel, const prot
   proto::MasterMessage message;
   proto::HelloReply* reply = message.mutable_hello_reply();
   reply->set_lost_commands(lost_commands.exchange(0));
+  reply->set_forgot(forgot.exchange(false));
   reply->set_takes_modes(!older_);
   reply->set_cluster_id("0123456789abcdef0123456789abcdef");
   reply->set_lease_ms(10'000);

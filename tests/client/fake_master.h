@@ -52,6 +52,7 @@ class FakeMaster {
   void RefuseLocks();  // all from now on
   void BreakStreams();
   std::atomic<uint32_t> lost_commands{0};  // told with the next greeting
+  std::atomic<bool> forgot{false};  // for the next HelloReply
   void HaveTruncatedEarlier();  // from now on: a LeaseOp is answered as if the file had been written since its truncation
   void BeOlder();  // from the next session on: a master that does not know InodeCommit.add_mode
   // The next request of this kind waits until ReleaseHeld.

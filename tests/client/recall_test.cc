@@ -386,6 +386,16 @@ TEST_F(RecallTest, AClaimedWriteLeaseDoesNotKeepAClosedFileWithoutAName) {
   EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 2; }));
 }
 
+TEST_F(RecallTest, ARestoredMasterIsToldOfTheCloseOfAFileThatWasClaimedAsOpen) {
+  auto client = Connect(nullptr, 10'000, 3'600'000, /*write_back_ms=*/10);
+  const auto created = client->Create(root, kRoot, "a", {}, {.write = true}).value();
+  master.forgot = true;
+  master.Restart();
+  ASSERT_TRUE(client->Mkdir(root, kRoot, "resumed", 0755).ok());
+  ASSERT_TRUE(client->Close(created.handle).ok());
+  EXPECT_TRUE(master.WaitFor([&] { return master.closed_orphans().size() == 1; }));
+}
+
 TEST_F(RecallTest, AWriteLeaseOnAFileWithoutANameDoesNotKeepItAfterTheClose) {
   auto other = Connect();
   const InodeId inode = other->Create(root, kRoot, "a", {}, {})->entry.attr.inode;
