@@ -80,7 +80,7 @@ struct FileDataParts {
                fetcher, prefetcher, small_reader),
         quorum_reader({inode, options, *context.counters, *context.master, monitor, shape, caller, lease, layout,
                        pipeline.flusher(), pipeline.view(), ranker, reader}),
-        extents(options, monitor, shape, caller, lease, layout, pipeline.flusher(), pipeline.view(), ranker),
+        extents(options, monitor, shape, caller, lease, layout, pipeline.flusher(), pipeline.view(), ranker, reader),
         planner(shape, lease, layout, pipeline.flusher(), pipeline.view(), extents),
         stager(options, *context.servers, monitor, caller, pipeline.chunks(), pipeline.sender(), ranker) {}
 

@@ -23,7 +23,7 @@ struct Answer {
 
 ExtentFinder::ExtentFinder(const FileDataOptions& options, FileMonitor& monitor, const FileShape& shape,
                            const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout,
-                           Flusher& flusher, WriteView& view, ReplicaRanker& ranker)
+                           Flusher& flusher, WriteView& view, ReplicaRanker& ranker, const FileReader& reader)
     : options_(options),
       monitor_(monitor),
       shape_(shape),
@@ -32,10 +32,12 @@ ExtentFinder::ExtentFinder(const FileDataOptions& options, FileMonitor& monitor,
       layout_(layout),
       flusher_(flusher),
       view_(view),
-      ranker_(ranker) {}
+      ranker_(ranker),
+      reader_(reader) {}
 
 Result<std::optional<uint64_t>> ExtentFinder::Seek(uint64_t offset, bool data) {
-  ReadDeadline deadline(options_.read_timeout_ms, monitor_.Now());
+  const int64_t began_ns = monitor_.Now();
+  ReadDeadline deadline(options_.read_timeout_ms, began_ns);
   for (;;) {
     CAIRN_RETURN_IF_ERROR(lease_.CheckReadable());
     // The replicas are asked: what is buffered has to be there first.
@@ -43,6 +45,7 @@ Result<std::optional<uint64_t>> ExtentFinder::Seek(uint64_t offset, bool data) {
     Result<std::optional<uint64_t>> found = SeekOnce(offset, data);
     if (found.ok() || found.code() == StatusCode::kLeaseLost || found.code() == StatusCode::kInterrupted)
       return found;
+    if (!lease_.epoch() && reader_.YieldsToRecall(began_ns)) return LeaseGivenBack();
     const std::optional<int64_t> retry_ns = deadline.NextAttempt(found.code(), monitor_.Now());
     if (!retry_ns) {
       return Status(StatusCode::kNoQuorum, "seeking data or a hole: " + found.status().message());

@@ -13,6 +13,7 @@
 #include "client/layout/layout_cache.h"
 #include "client/layout/lease_state.h"
 #include "client/layout/read_source.h"
+#include "client/read/file_reader.h"
 #include "client/read/replica_ranker.h"
 #include "client/write/flusher.h"
 #include "client/write/write_view.h"
@@ -24,7 +25,7 @@ class ExtentFinder {
  public:
   ExtentFinder(const FileDataOptions& options, FileMonitor& monitor, const FileShape& shape,
                const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout, Flusher& flusher,
-               WriteView& view, ReplicaRanker& ranker);
+               WriteView& view, ReplicaRanker& ranker, const FileReader& reader);
 
   // See FileData::Seek.
   Result<std::optional<uint64_t>> Seek(uint64_t offset, bool data) CAIRN_REQUIRES(FileRole::kLock);
@@ -43,6 +44,7 @@ class ExtentFinder {
   Flusher& flusher_;
   WriteView& view_;
   ReplicaRanker& ranker_;
+  const FileReader& reader_;
 };
 
 }  // namespace cairn::client

@@ -34,12 +34,13 @@ class FileReader {
   // See FileData::ExpediteReads. Calls nest.
   void Expedite(bool expedite) { expedited_ += expedite ? 1 : -1; }
   bool recall_waits() const { return expedited_ != 0; }
+  // Whether an operation that has got nowhere since then should end, and start again after the recall.
+  bool YieldsToRecall(int64_t since_ns) const;
 
  private:
   // Waits for room in the read window. Null if the read needs none.
   Result<Fetcher::Turn> AwaitTurn(uint64_t offset, uint64_t length, ReadDeadline& deadline)
       CAIRN_REQUIRES(FileRole::kLock);
-  bool YieldsToRecall(int64_t since_ns) const;
   Status LoadLayout(uint64_t offset, uint64_t end) CAIRN_REQUIRES(FileRole::kLock);
   Status ReadOnce(uint64_t offset, std::span<std::byte> buffer, Fetcher::Turn turn, ReadDeadline& deadline)
       CAIRN_REQUIRES(FileRole::kLock);

@@ -226,6 +226,7 @@ TEST(FileDataRead, AReaderOfAnOpenChunkLetsARecallPass) {
   reader->AttachRead(data.size(), cluster.master().Chunks());
   reader->ExpediteReads(true);
   EXPECT_EQ(reader->Read(0, data).code(), StatusCode::kLeaseLost);
+  EXPECT_EQ(reader->Seek(0, /*data=*/true).code(), StatusCode::kLeaseLost);
 }
 
 // A file whose cached layout names only cs4, which is silent. Nobody has said that it is down.
