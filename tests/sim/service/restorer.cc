@@ -30,9 +30,12 @@ void Restorer::Restore() {
 
 void Restorer::AcceptLosses() {
   World& site = cluster_.world;
-  // A server that will return may hold the last copy, and needs a moment to say so.
+  // A server that will return, or that only hangs, may hold the last copy, and needs a moment to say so.
   for (const auto& server : cluster_.servers) {
-    if (!server->destroyed() && !site.IsUp(server->node())) accept_from_ms_ = site.now() + 5'000;
+    const master::ServerInfo* seen =
+        cluster_.masters.up() ? cluster_.masters.core()->servers().Find(server->id()) : nullptr;
+    const bool silent = seen != nullptr && !seen->up && seen->mode != proto::SERVER_REMOVED;
+    if (!server->destroyed() && (silent || !site.IsUp(server->node()))) accept_from_ms_ = site.now() + 5'000;
   }
   if (!backup_ || site.now() < accept_from_ms_) return;
   cluster_.masters.Post([this](master::TestMaster& core) {
