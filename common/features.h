@@ -69,7 +69,8 @@ inline constexpr uint32_t kObjectFeatureLevel = 8;  // S3 keys, gateways and con
 inline constexpr uint32_t kColdFeatureLevel = 9;    // cold policies and erasure-coded chunks
 inline constexpr uint32_t kScaleFeatureLevel = 10;  // deletes in slices; bucket settings, shared parts
 inline constexpr uint32_t kPowerCutFeatureLevel = 11;  // rolled-back files are shortened and listed
-inline constexpr uint32_t kMaxFeatureLevel = 11;
+inline constexpr uint32_t kCopiesFeatureLevel = 12;    // chunkservers keep copies of the metadata
+inline constexpr uint32_t kMaxFeatureLevel = 12;
 
 // The level in a greeting. The first release sends none.
 constexpr uint32_t FeatureLevelFromWire(uint32_t level) { return level == 0 ? kFirstFeatureLevel : level; }

@@ -100,6 +100,10 @@ enum class ServiceRule : uint8_t {
   kWarmingNeedsQuorum,   // replicas replace a stripe when W of them exist (warmer.cc)
   kFragmentsConfirmDelete,  // a majority of the fragments has a tombstone before a delete (delete_procedure.cc)
   kFormsAreAdopted,      // a metadata restore takes up the conversions since the backup (form_adoption.cc)
+  // Copies of the metadata.
+  kCopiesAreDurable,     // a copy gets only changes that are on the master's disk (copy_keeper.cc)
+  kCopiesCatchUp,        // a copy is continued only if the journal has all changes since (copy_keeper.cc)
+  kErasureAwaitsCopies,  // a deleted chunk stays until the copies have the delete (erasure.cc)
 };
 
 struct ServiceRules {

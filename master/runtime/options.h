@@ -49,6 +49,9 @@ struct CoreOptions {
   std::optional<size_t> max_repairs;             // likewise
   uint64_t min_chunks_for_health_mark = 10'000;  // a new leader checks fewer within seconds (health/health_mark.h)
   size_t comparison_threads = 0;           // read the records for replica comparisons; 0: the core thread does
+  size_t metadata_copies = 0;              // chunkservers that keep one
+  bool copy_thread = false;                // reads the store for those; otherwise the core thread does
+  size_t copy_piece_bytes = 4u << 20;      // before compression; the simulator's stores are smaller
   size_t repair_queue_capacity = 100'000;
   size_t max_unknown_replicas = 100;       // of one server in an hour; more are erased only when an operator approves
   uint64_t repair_bytes_per_second = 0;    // per sync; 0: no limit
