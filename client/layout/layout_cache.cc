@@ -106,10 +106,12 @@ void LayoutCache::LoadAhead(uint64_t index) {
 }
 
 // Such an answer may show what the next writer appended. The write pipeline would try to truncate that as
-// stale, and report the refusal as a lost write.
+// stale, and report the refusal as a lost write. It may also show that writer's epoch, so the canary breaks
+// this check together with the one in InstallLookedUp, as in older clients.
 Result<std::vector<ChunkPlace>> LayoutCache::UnlessLeaseWent(bool writing,
                                                              Result<std::vector<ChunkPlace>> answer) const {
-  if (writing && answer.ok() && !master_.HasWriteLease(inode_))
+  if (writing && answer.ok() && !master_.HasWriteLease(inode_) &&
+      rules_.Hold(ServiceRule::kWriterKeepsToItsEpochs))
     return Status(StatusCode::kLeaseLost, "the write lease was lost meanwhile");
   return answer;
 }

@@ -28,6 +28,11 @@ CANARIES = [
            "|| goal.attachment != lease_.attachment()) return false;",
            '|| (goal.attachment != lease_.attachment() && !Broken("deferred_ends_with_lease"))) return false;',
            "client_data_test", "FlushThenTest.WhatWentWithItsLeaseIsNotConfirmedUnderTheNext"),
+    Canary("looked_up_epoch_is_not_granted", "client/layout/layout_cache.cc",
+           "  chunk.place = std::move(place);",
+           '  if (Broken("looked_up_epoch_is_not_granted")) chunk.granted = place.config.epoch;\n'
+           '  chunk.place = std::move(place);',
+           "client_data_test", "WholeAppendTest.ARevokedWriterCannotUse*"),
     Canary("each_lost_write_fails", "client/ops/write_ops.cc",
            "last.number > errors ?",
            'last.number > errors && !Broken("each_lost_write_fails") ?',

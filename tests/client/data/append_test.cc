@@ -38,6 +38,7 @@ TEST(WholeAppendTest, ARevokedWriterCannotUseAnEpochThatItLooksUp) {
   ASSERT_TRUE(cluster.Release(*successor).ok());
   ASSERT_TRUE(cluster.master().Announce(InodeId(7), cluster.master().NewLease(), 0, 1, {}).ok());
   cluster.master().EndLease();
+  cluster.master().ShowLaterLease();  // or the answer to the lookup would be dropped unread
 
   const uint64_t mutations = cluster.counters().mutations;
   const Status written = revoked->WriteWhole(100, Pattern(10, 2), {}, nullptr);

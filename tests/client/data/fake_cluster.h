@@ -38,7 +38,7 @@ class FakeMaster final : public MasterPort {
                                   const std::vector<MemberFailure>& members, bool need_replacement) override;
   bool HasWriteLease(InodeId) override {
     std::lock_guard lock(mu_);
-    return !lease_ended_;
+    return !lease_ended_ || client_sees_lease_;
   }
   // Requests to take members back (those whose status is ok): the answers to the first ones; then they are done.
   void RefuseTakingBack(std::vector<Status> answers);
@@ -60,6 +60,11 @@ class FakeMaster final : public MasterPort {
   void RefuseAnnounce(Status status);
   void RefuseLayout(Status status);
   void EndLease();  // from now on: kLeaseLost
+  // HasWriteLease is true after EndLease, as when another thread of the client has got a later lease.
+  void ShowLaterLease() {
+    std::lock_guard lock(mu_);
+    client_sees_lease_ = true;
+  }
   std::vector<ChunkPlace> Chunks();
   ChunkPlace Chunk(uint64_t index);
   std::vector<MemberFailure> Reports();
@@ -89,6 +94,7 @@ class FakeMaster final : public MasterPort {
   Status refuse_announce_;
   Status refuse_layout_;
   bool lease_ended_ = false;
+  bool client_sees_lease_ = false;
   std::vector<MemberFailure> reports_;
   std::vector<ServerId> taken_back_;
   std::vector<Status> take_back_refusals_;
