@@ -11,7 +11,9 @@ cairn_library(cairn_chunkserver
   DEPS cairn_settings cairn_stripes cairn_chunkserver_access cairn_chunkserver_relay cairn_discovery cairn_identity cairn_metrics cairn_net cairn_wire cairn_range_digest cairn_replication cairn_daemon cairn_common cairn_proto OpenSSL::Crypto)
 target_sources(cairn_chunkserver PRIVATE control/history_keeper.cc control/peer_prober.cc control/security_keeper.cc control/sharing.cc cold/cold_jobs.cc cold/cold_reads.cc
   control/loading_reporter.cc disks/chunk_locations.cc disks/scrub_pace.cc disks/disk_balancer.cc disks/disk_changes.cc disks/disk_table.cc disk_reload.cc tuning.cc disks/disk_work.cc
-  disks/move_batches.cc disks/move_targets.cc disks/replica_move.cc disks/wanted_classes.cc control/kept_on_disks.cc transfer/block_digests.cc)
+  disks/move_batches.cc disks/move_targets.cc disks/replica_move.cc disks/wanted_classes.cc control/kept_on_disks.cc transfer/block_digests.cc
+  control/metadata_copies.cc)
+target_link_libraries(cairn_chunkserver PUBLIC cairn_copy_files)
 
 cairn_daemon(cairn-chunkserver
   SOURCES main.cc

@@ -13,6 +13,7 @@
 #include "chunkserver/cold/cold_jobs.h"
 #include "chunkserver/cold/cold_reads.h"
 #include "chunkserver/control/closed_epochs_keeper.h"
+#include "chunkserver/control/metadata_copies.h"
 #include "chunkserver/control/security_keeper.h"
 #include "chunkserver/disks/disk_work.h"
 #include "chunkserver/service/data_metrics.h"
@@ -128,6 +129,7 @@ class ChunkServer::Impl {
     options_.commands.on_delete = [this] { delete_ns_.store(clock_->NowNanos(), std::memory_order_relaxed); };
     options_.commands.run_cold = std::bind_front(&ColdJobs::Run, ColdJobs(disks_.get(), copier_.get(), &*fragments_));
     options_.commands.flags = [this] { return FlagsInForce(options_.flags, Settings()); };
+    if (!options_.commands.run_copy) options_.commands.run_copy = std::bind_front(&MetadataCopies::Run, &metadata_copies_);
     executor_ = std::make_unique<CommandExecutor>(disks_.get(), copier_.get(), options_.commands);
     refused_ = std::move(refused);
     StartDiskWork();
@@ -376,6 +378,7 @@ class ChunkServer::Impl {
                            peer_loop_->loop()->clock()->NowNanos() + kForwardTimeoutNanos, std::move(done));
   }, options_.peer_lanes};
   std::unique_ptr<Copier> copier_;
+  MetadataCopies metadata_copies_{[this] { return disks_->States(); }, clock_};
   std::unique_ptr<CommandExecutor> executor_;
   std::mutex change_mu_;  // held to change the disks or their rates; taken before mu_
   std::optional<DiskWork> work_;

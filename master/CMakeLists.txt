@@ -79,6 +79,9 @@ target_sources(cairn_master_core PRIVATE health/token_findings.cc)
 target_sources(cairn_master_core PRIVATE admin/impact_count.cc rebalance/balance_loop.cc rebalance/goal_survey.cc)
 target_sources(cairn_master_core PRIVATE machines/machine_enrolment.cc machines/machine_registry.cc machines/machine_removal.cc
   machines/machine_requests.cc machines/machine_status.cc machines/master_machines.cc)
+target_sources(cairn_master_core PRIVATE copies/change_journal.cc copies/copy_keeper.cc copies/copy_plan.cc copies/copy_restore.cc
+  copies/copy_sender.cc copies/copy_status.cc copies/piece_format.cc copies/piece_reader.cc)
+target_link_libraries(cairn_master_core PRIVATE PkgConfig::libzstd)
 target_link_libraries(cairn_master_core PUBLIC cairn_range_digest cairn_request_traits cairn_security)
 
 add_subdirectory(console)

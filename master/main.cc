@@ -38,6 +38,7 @@
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
 #include "common/net/tls_context.h"
+#include "master/seed/stored_copies.h"
 #include "master/tails/tail_file.h"
 
 namespace {
@@ -55,6 +56,7 @@ struct Flags {
   cairn::MountGuard mounts;
   std::string address_file;
   std::string restore;
+  std::vector<std::string> show_copies;
   bool accept_rollback = false;
   cairn::master::RollbackOptions rollback;
   bool show_position = false;
@@ -157,7 +159,15 @@ void AddFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
       ->default_str("");
   parser.AddQuantity("--min-free-mib", flags->min_free_bytes, cairn::kMibFlag,
                      "Free space of the data directory below which changes are refused");
-  app->add_option("--restore", flags->restore, "Put this backup into the (empty) data directory, then exit");
+  app->add_option("--restore", flags->restore, "Put this backup, or this copy from a data disk, into the (empty) data directory, then exit");
+  app->add_option("--show-copies", flags->show_copies, "Check the copies of the metadata on this data disk and print them as JSON, then exit; repeatable")
+      ->excludes("--restore")
+      ->configurable(false);
+  core.metadata_copies = 3;
+  core.copy_thread = true;
+  app->add_option("--metadata-copies", core.metadata_copies, "Chunkservers that keep a copy of the metadata; 0 turns the copies off and removes them")
+      ->check(CLI::Range(0, 9))
+      ->capture_default_str();
   app->add_flag("--accept-rollback", flags->accept_rollback,
                 "Give up the changes that this out-of-date or damaged data directory lacks, as a restore does, then exit")
       ->excludes("--restore")
@@ -345,7 +355,7 @@ Status Validate(Flags& flags) {
   if (const Status ca = ReadOperatorCa(flags); !ca.ok()) return {StatusCode::kInvalidArgument, "--ca-cert and --ca-key: " + ca.message()};
   const auto& group = flags.server.group;
   if (group.enabled()) CAIRN_RETURN_IF_ERROR(cairn::master::CheckEtcdOptions(group.etcd));
-  if (!flags.restore.empty() || flags.accept_rollback || flags.offline()) return Status::Ok();
+  if (!flags.restore.empty() || !flags.show_copies.empty() || flags.accept_rollback || flags.offline()) return Status::Ok();
   if (group.enabled()) {
     const auto address = cairn::net::ParseHostPort(cairn::master::AdvertisedAddress(flags.server, 1));
     if (!address.ok()) return address.status().WithContext("--advertise");
@@ -458,9 +468,13 @@ int Serve(Flags& flags, const std::string& store_directory, cairn::Daemon& daemo
 }
 
 // A master may be running with the same flags, so its directory, log and pid file are left alone.
-int RunAcceptCopiedTails(const Flags& flags) {
-  const auto etcd = cairn::master::ConnectEtcd(flags.server.group.etcd);
-  const auto report = etcd.ok() ? cairn::master::AcceptCopiedTails(etcd->get(), flags.server.group.prefix) : etcd.status();
+cairn::Result<std::string> RunBesideMaster(const Flags& flags) {
+  if (!flags.show_copies.empty()) return cairn::master::DescribeCopies(flags.show_copies, flags.server.core.security);
+  CAIRN_ASSIGN_OR_RETURN(const auto etcd, cairn::master::ConnectEtcd(flags.server.group.etcd));
+  return cairn::master::AcceptCopiedTails(etcd.get(), flags.server.group.prefix);
+}
+
+int PrintReport(const cairn::Result<std::string>& report) {
   if (!report.ok()) {
     cairn::PrintMessage(std::cerr, "cairn-master", report.status().ToString());
     return ExitCodeOf(report.status());
@@ -482,8 +496,8 @@ void MakePathsAbsolute(Flags& flags) {
 
 int Run(Flags& flags) {
   if (flags.daemon.background) MakePathsAbsolute(flags);
-  if (flags.accept_copied_tails) return RunAcceptCopiedTails(flags);
   PlaceClusterKey(flags);
+  if (flags.accept_copied_tails || !flags.show_copies.empty()) return PrintReport(RunBesideMaster(flags));
   cairn::CreateFilesPrivately();
   auto readiness = cairn::Readiness::WhileLoading(flags.daemon);
   flags.mounts.Await({flags.data});
@@ -522,7 +536,7 @@ int Run(Flags& flags) {
   cairn::ExitWhenMountedOver(flags.data);
   if (const Status ours = CheckDataDirectory(flags); !ours.ok()) return Fail(flags, ours);
   if (!flags.restore.empty()) {
-    const Status restored = cairn::master::RestoreBackup(flags.restore, store_directory);
+    const Status restored = cairn::master::RestoreBackup(flags.restore, store_directory, flags.server.core.security);
     if (!restored.ok()) return Fail(flags, restored);
     CAIRN_LOG(Info, "restored {} into {}", flags.restore, store_directory);
     WarnOfRestoredSecurity(flags, store_directory);

@@ -11,11 +11,13 @@
 #include "common/clock.h"
 #include "common/durable_files.h"
 #include "common/log.h"
+#include "master/copies/change_journal.h"
 #include "master/log/id_allocator.h"
 #include "master/log/local_log.h"
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_report.h"
 #include "master/replication/log_position.h"
+#include "master/seed/stored_copies.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/adoption.h"
 #include "master/state/feed/feed_log.h"
@@ -55,7 +57,7 @@ void ForgetUnfinishedForks(MetaTxn* txn, uint64_t log_index) {
 }
 
 // Makes a store that may serve out of a copy of `backup`.
-Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options, RollbackOptions rollback) {
+Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options, RollbackOptions rollback, const SecurityOptions& security = {}) {
   namespace fs = std::filesystem;
   const std::string& unfinished = options.directory;
   std::error_code error;
@@ -63,9 +65,13 @@ Status PrepareCopy(const std::string& backup, const RocksdbStoreOptions& options
     return Status(StatusCode::kFailedPrecondition, "a restore works in " + unfinished + ": move the backup elsewhere");
   fs::remove_all(unfinished, error);
   if (error) return Status(StatusCode::kIoError, "remove " + unfinished + ": " + error.message());
-  CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(unfinished));
-  fs::copy(backup, unfinished, fs::copy_options::recursive, error);
-  if (error) return Status(StatusCode::kIoError, "copy " + backup + " to " + unfinished + ": " + error.message());
+  if (const std::optional<CopyFiles> copy = CopyFiles::At(backup); copy && !fs::is_directory(backup, error)) {
+    CAIRN_RETURN_IF_ERROR(UnpackCopy(*copy, security, unfinished));
+  } else {
+    CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(unfinished));
+    fs::copy(backup, unfinished, fs::copy_options::recursive, error);
+    if (error) return Status(StatusCode::kIoError, "copy " + backup + " to " + unfinished + ": " + error.message());
+  }
   // RocksDB syncs what it writes, and takes what it finds for synced.
   CAIRN_RETURN_IF_ERROR(SyncTree(unfinished));
   {
@@ -103,6 +109,7 @@ Result<std::string> ReplaceByRestoredCopy(const std::string& store_directory, Ro
 Status MoveIdsAhead(MetaStore* store) {
   MetaTxn txn(store->Latest());
   if (!IsInitialized(txn)) return Status(StatusCode::kFailedPrecondition, "the backup holds no file system");
+  EndCopyHistory(&txn);
   proto::IdLimits limits = ReservedIds(txn);
   const proto::HistoryMark foreign = ForeignLimits(txn);
   limits.set_epochs_below(std::max(limits.epochs_below(), foreign.epochs_below()));
@@ -160,21 +167,28 @@ Status MoveIdsAhead(MetaStore* store) {
 
 std::string UnfinishedRestore(const std::string& store_directory) { return store_directory + ".restoring"; }
 
-Status RestoreBackup(const std::string& backup, const std::string& store_directory) {
+Status RestoreBackup(const std::string& backup, const std::string& store_directory, const SecurityOptions& security) {
   namespace fs = std::filesystem;
   std::error_code error;
-  if (!fs::is_directory(backup, error)) {
+  const bool directory = fs::is_directory(backup, error);
+  const bool copy = !directory && CopyFiles::At(backup);
+  if (access((directory ? backup + "/CURRENT" : backup).c_str(), R_OK) != 0 && errno == EACCES) {
+    return Status(StatusCode::kAccessDenied, "uid " + std::to_string(geteuid()) + " has no permission to read the backup " + backup +
+                                                 ": give it to that user with chown -R, and let them enter the directories above it");
+  }
+  if (error && error != std::errc::no_such_file_or_directory) return ErrnoStatus(error.value(), "read the backup " + backup);
+  if (!directory && !copy) {
     return Status(StatusCode::kNotFound, "the backup " + backup + " is not a directory");
   }
   if (fs::exists(store_directory, error) && !fs::is_empty(store_directory, error)) {
     return Status(StatusCode::kFailedPrecondition,
                   store_directory + " is not empty; a backup is restored into an empty data directory only");
   }
-  if (!fs::exists(backup + "/CURRENT", error)) {
+  if (!copy && !fs::exists(backup + "/CURRENT", error)) {
     return Status(StatusCode::kFailedPrecondition, backup + " is not a backup, or cannot be read (no file CURRENT): name one that `cairn master backup` or the schedule wrote");
   }
   const std::string unfinished = UnfinishedRestore(store_directory);
-  const Status prepared = PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false}, {.supersede_masters = true});
+  const Status prepared = PrepareCopy(backup, {.directory = unfinished, .create_if_missing = false}, {.supersede_masters = true}, security);
   if (prepared.code() == StatusCode::kCorrupt) return prepared.WithContext("the backup " + backup + " is damaged; use another one");
   CAIRN_RETURN_IF_ERROR(prepared);
   fs::rename(unfinished, store_directory, error);

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/status.h"
+#include "master/runtime/options.h"
 
 namespace cairn::master {
 
@@ -12,8 +13,8 @@ namespace cairn::master {
 // every id range far ahead: what was handed out between the backup and the loss must never be handed out
 // again, nor what a master hands out that an earlier restore of it began. Everything happens under another name
 // (UnfinishedRestore) until it is complete, and the next call removes what one before left there.
-// kFailedPrecondition: the target is not empty.
-Status RestoreBackup(const std::string& backup, const std::string& store_directory);
+// kFailedPrecondition: the target is not empty. `backup` may also name a copy on a data disk, which needs the cluster key.
+Status RestoreBackup(const std::string& backup, const std::string& store_directory, const SecurityOptions& security = {});
 
 class MetaStore;
 // The step of a restore that changes the copy's records. Durable on return.

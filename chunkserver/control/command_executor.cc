@@ -353,6 +353,7 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
       case proto::ChunkCommand::kCold:
       case proto::ChunkCommand::kInspect:
       case proto::ChunkCommand::kSyncAll:
+      case proto::ChunkCommand::kMetadataCopy:
       case proto::ChunkCommand::KIND_NOT_SET:
         status = Status(StatusCode::kNotSupported,
                         "this chunkserver does not know the command; it may be too old");
@@ -374,16 +375,22 @@ proto::ChunkResult CommandExecutor::ExecuteQuick(const proto::ChunkCommand& comm
   return result;
 }
 
-void CommandExecutor::SyncAll(const std::shared_ptr<Batch>& batch, int index) {
+void CommandExecutor::RunApart(const std::shared_ptr<Batch>& batch, int index) {
   {
     std::lock_guard lock(batch->mu);
     ++batch->left;
   }
   const auto flush = [this, batch, index] {
-    const Status status = SyncAllDisks(*disks_, Epoch{batch->command.chunks(index).sync_all().since_epoch()});
+    const proto::ChunkCommand& command = batch->command.chunks(index);
+    proto::ChunkResult result;
+    if (command.has_sync_all()) {
+      ToProto(SyncAllDisks(*disks_, Epoch{command.sync_all().since_epoch()}), result.mutable_status());
+    } else {
+      result = options_.run_copy(command.metadata_copy());
+    }
     {
       std::lock_guard lock(batch->mu);
-      ToProto(status, batch->result.mutable_results(index)->mutable_status());
+      *batch->result.mutable_results(index) = std::move(result);
     }
     Finish(batch);
   };
@@ -395,8 +402,9 @@ void CommandExecutor::RunQuick(const std::shared_ptr<Batch>& batch) {
   std::vector<int> flushed;
   for (int i = 0; i < batch->command.chunks_size(); ++i) {
     const proto::ChunkCommand& command = batch->command.chunks(i);
-    if (command.has_sync_all()) SyncAll(batch, i);
-    if (command.has_sync_all() || CopiesData(command)) continue;
+    const bool apart = command.has_sync_all() || (command.has_metadata_copy() && options_.run_copy);
+    if (apart) RunApart(batch, i);
+    if (apart || CopiesData(command)) continue;
     bool wants_flush = false;
     proto::ChunkResult result = ExecuteQuick(command, &wants_flush);
     if (wants_flush) {

@@ -28,6 +28,7 @@ struct CommandExecutorOptions {
   size_t syncs_per_added_disk = 0;
   std::function<proto::ChunkResult(const proto::ChunkCommand&)> run_cold = nullptr;  // empty: ColdCommands are refused
   std::function<proto::ProcessReport()> flags = [] { return proto::ProcessReport(); };
+  std::function<proto::ChunkResult(const proto::MetadataCopyCommand&)> run_copy = nullptr;  // empty: they are refused
 };
 
 class CommandExecutor {
@@ -54,7 +55,8 @@ class CommandExecutor {
   proto::ChunkResult List(const proto::ChunkCommand& command) const;
   proto::ChunkResult ListQuarantine(const proto::ChunkCommand& command) const;
   proto::ChunkResult ExecuteQuick(const proto::ChunkCommand& command, bool* wants_flush) const;
-  void SyncAll(const std::shared_ptr<Batch>& batch, int index);
+  // For commands of no chunk that wait for disks.
+  void RunApart(const std::shared_ptr<Batch>& batch, int index);
   void RunQuick(const std::shared_ptr<Batch>& batch);
   void RunSyncs(const std::shared_ptr<Batch>& batch, const std::vector<int>& group);
   void Finish(const std::shared_ptr<Batch>& batch);

@@ -11,6 +11,7 @@
 #include "cli/core/format.h"
 #include "cli/core/policy_text.h"
 #include "client/cold_policy.h"
+#include "common/escape.h"
 #include "common/json_names.h"
 #include "common/proto_text.h"
 
@@ -30,6 +31,19 @@ std::string Cut(const std::string& text) {
     if (++columns > kWidth) return text.substr(0, i) + "…";
   }
   return text;
+}
+
+std::string CopiesLine(const proto::MetadataCopies& copies) {
+  if (copies.wanted() == 0) return "          no copies on the data disks\n";
+  std::vector<std::string> places;
+  uint64_t bytes = 0;
+  for (const auto& copy : copies.copies()) {
+    bytes += copy.bytes();
+    if (copy.state() == "current") places.push_back(fmt::format("cs{} on {}", copy.server(), EscapeLine(copy.host())));
+  }
+  places.erase(std::unique(places.begin(), places.end()), places.end());
+  return fmt::format("          {} of {} copies on the data disks are current{}; {} s behind, {}\n", copies.current(), copies.wanted(),
+                     places.empty() ? "" : fmt::format(" ({})", fmt::join(places, ", ")), copies.age_seconds(), HumanBytes(bytes));
 }
 
 bool NeedsAttention(const proto::ServerStatus& server) {
@@ -236,6 +250,7 @@ std::string StatusText(const proto::StatusResponse& status) {
                                                                    : "last backup " + IsoTime({.seconds = metadata.last_backup_unix_seconds()}));
     if (metadata.quarantined_replicas() != 0) text += fmt::format("; {} replicas in quarantine", metadata.quarantined_replicas());
     text += "\n";
+    if (metadata.has_copies()) text += CopiesLine(metadata.copies());
   }
   if (!status.security().empty()) text += SecurityModeLine(status.security());
   const uint64_t silent = status.courtesy_sessions();

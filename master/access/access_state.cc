@@ -43,6 +43,7 @@ Status AccessState::Open(const proto::SecurityRecord& record) {
   CAIRN_ASSIGN_OR_RETURN(const std::string key, ReadClusterKey(deps_.options.security));
   CAIRN_ASSIGN_OR_RETURN(const proto::AuthoritySecrets secrets, UnsealAuthority(record, key));
   capability_secret_ = secrets.capability_secret();
+  cluster_key_ = key;
   return Status::Ok();
 }
 

@@ -51,6 +51,7 @@ class AccessState {
   const std::set<uint64_t>& revoked() const { return revoked_; }
   // Empty in an open cluster.
   const std::string& capability_secret() const { return capability_secret_; }
+  const std::string& cluster_key() const { return cluster_key_; }
 
   // `changed` runs when this object and RightsOf show a change, before it is committed. It does not run for
   // Start or a join.
@@ -73,6 +74,7 @@ class AccessState {
   security::Mode mode_ = security::Mode::kOpen;
   std::set<uint64_t> revoked_;
   std::string capability_secret_;
+  std::string cluster_key_;
   std::vector<std::function<void(const AccessChange&)>> subscribers_;
 };
 

@@ -20,18 +20,9 @@ enum class SealDirection : uint8_t { kOpen = 0, kClose = 1 };  // as OpenSSL num
 
 unsigned char* Octets(std::string& text) { return reinterpret_cast<unsigned char*>(text.data()); }
 
-std::string RawSha256(std::string text) {
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  SHA256(Octets(text), text.size(), Octets(digest));
-  return digest;
-}
-
 // Transforms `box`, which has the layout of a seal, in place.
-bool TurnSeal(SealDirection direction, const proto::SecurityRecord& record, const std::string& cluster_key,
-              std::string& box) {
+bool TurnSeal(SealDirection direction, std::string key, std::string covered, std::string& box) {
   if (box.size() <= kSealNonceBytes + kSealTagBytes) return false;
-  std::string key = RawSha256("cairn seal " + cluster_key);
-  std::string covered = record.cluster() + record.ca_certificate();
   const int text_bytes = static_cast<int>(box.size() - kSealNonceBytes - kSealTagBytes);
   unsigned char* text = Octets(box) + kSealNonceBytes;
   unsigned char* tag = text + text_bytes;
@@ -52,6 +43,26 @@ bool TurnSeal(SealDirection direction, const proto::SecurityRecord& record, cons
 
 }  // namespace
 
+std::string RawSha256(std::string text) {
+  std::string digest(SHA256_DIGEST_LENGTH, '\0');
+  SHA256(Octets(text), text.size(), Octets(digest));
+  return digest;
+}
+
+Result<std::string> SealBytes(const std::string& secret, const std::string& covered, std::string_view text) {
+  CAIRN_ASSIGN_OR_RETURN(std::string box, RandomSecret(kSealNonceBytes));
+  box.append(text).append(kSealTagBytes, '\0');
+  if (!TurnSeal(SealDirection::kClose, RawSha256(secret), covered, box))
+    return Status(StatusCode::kIoError, "OpenSSL cannot encrypt with AES-256-GCM");
+  return box;
+}
+
+std::optional<std::string> UnsealBytes(const std::string& secret, const std::string& covered,
+                                       std::string box) {
+  if (!TurnSeal(SealDirection::kOpen, RawSha256(secret), covered, box)) return std::nullopt;
+  return box.substr(kSealNonceBytes, box.size() - kSealNonceBytes - kSealTagBytes);
+}
+
 Result<proto::SecurityRecord> SealNewAuthority(const SecurityOptions& options, const std::string& cluster,
                                                const std::string& cluster_key, int64_t now_unix_seconds) {
   security::KeyPair ca{options.ca_certificate, options.ca_key};
@@ -64,20 +75,18 @@ Result<proto::SecurityRecord> SealNewAuthority(const SecurityOptions& options, c
   proto::SecurityRecord record;
   record.set_cluster(cluster);
   record.set_ca_certificate(ca.certificate);
-  CAIRN_ASSIGN_OR_RETURN(std::string box, RandomSecret(kSealNonceBytes));
-  box += secrets.SerializeAsString() + std::string(kSealTagBytes, '\0');
-  if (!TurnSeal(SealDirection::kClose, record, cluster_key, box))
-    return Status(StatusCode::kIoError, "OpenSSL cannot encrypt with AES-256-GCM");
-  record.set_sealed(box);
+  CAIRN_ASSIGN_OR_RETURN(
+      *record.mutable_sealed(),
+      SealBytes("cairn seal " + cluster_key, cluster + ca.certificate, secrets.SerializeAsString()));
   return record;
 }
 
 Result<proto::AuthoritySecrets> UnsealAuthority(const proto::SecurityRecord& record,
                                                 const std::string& cluster_key) {
-  std::string box = record.sealed();
+  const auto text =
+      UnsealBytes("cairn seal " + cluster_key, record.cluster() + record.ca_certificate(), record.sealed());
   proto::AuthoritySecrets secrets;
-  if (!TurnSeal(SealDirection::kOpen, record, cluster_key, box) ||
-      !secrets.ParseFromString(box.substr(kSealNonceBytes, box.size() - kSealNonceBytes - kSealTagBytes)))
+  if (!text || !secrets.ParseFromString(*text))
     return Status(StatusCode::kFailedPrecondition, "the cluster key does not fit this metadata");
   return secrets;
 }

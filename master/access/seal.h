@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -23,6 +24,11 @@ Result<proto::SecurityRecord> SealNewAuthority(const SecurityOptions& options, c
 Result<proto::AuthoritySecrets> UnsealAuthority(const proto::SecurityRecord& record,
                                                 const std::string& cluster_key);
 
+// The same box for any text that is not empty, under the key SHA-256(secret).
+Result<std::string> SealBytes(const std::string& secret, const std::string& covered, std::string_view text);
+std::optional<std::string> UnsealBytes(const std::string& secret, const std::string& covered, std::string box);
+
+std::string RawSha256(std::string text);
 Result<std::string> RandomSecret(size_t bytes);
 std::string HexDigitsOf(std::string_view bytes);
 // SHA-256 in hex. Only for random secrets, which need no salt.

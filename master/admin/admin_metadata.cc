@@ -5,6 +5,7 @@
 
 #include "common/escape.h"
 #include "master/access/rights.h"
+#include "master/copies/copy_status.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
 #include "master/recovery/backup_schedule.h"
@@ -70,6 +71,8 @@ void MetadataAdmin::AddMetadataStatus(proto::StatusResponse* response) {
   status->set_last_backup_unix_seconds(deps_.backups.last_unix_seconds);
   status->set_backup_error(EscapeInvalidUtf8(deps_.backups.error));
   AddMetadataWarnings(response);
+  if (gate.open() && status->feature_level() >= kCopiesFeatureLevel)
+    AddCopyStatus(deps_.copies, deps_.restore_report.active(), response);
   if (deps_.restore_report.active() && deps_.backups.interval_seconds != 0) {
     response->add_warnings(
         "old backups are kept until you confirm the restore with `cairn master changes --dismiss`");

@@ -11,6 +11,7 @@
 namespace cairn::master {
 
 class CommitPipeline;
+class CopyKeeper;
 class EventLog;
 class HistoryGate;
 class MetaReader;
@@ -30,6 +31,7 @@ class MetadataAdmin {
     RestoreReport& restore_report;
     const BackupState& backups;
     ReplicaAudit& audit;
+    const CopyKeeper& copies;
   };
 
   explicit MetadataAdmin(const Deps& deps) : deps_(deps) {}

@@ -1,3 +1,4 @@
+#include "master/copies/copy_keeper.h"
 #include "master/control/server_keeper.h"
 
 #include <algorithm>
@@ -158,7 +159,7 @@ ChunkId ServerKeeper::FirstChunk(ServerId server) {
 }
 
 bool ServerKeeper::Drained(ServerId server) {
-  const bool drained = !deps_.log.tail_may_be_missing() && !FirstChunk(server);
+  const bool drained = !deps_.log.tail_may_be_missing() && !FirstChunk(server) && !deps_.copies.AwaitsSuccessor(server);
   if (ServerInfo* info = deps_.servers.Find(server)) info->drain_has_chunks = !drained;
   return drained;
 }

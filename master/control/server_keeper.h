@@ -21,6 +21,7 @@
 namespace cairn::master {
 
 class CommitPipeline;
+class CopyKeeper;
 class EventLog;
 class HealthWatch;
 class IdAllocator;
@@ -43,6 +44,7 @@ class ServerKeeper {
     ServerRegistry& servers;
     RepairManager& repair;
     HealthWatch& health;
+    const CopyKeeper& copies;
   };
 
   explicit ServerKeeper(const Deps& deps) : deps_(deps) {}

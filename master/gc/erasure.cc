@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log.h"
+#include "master/copies/copy_keeper.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/id_allocator.h"
 #include "master/runtime/options.h"
@@ -21,6 +22,7 @@ constexpr size_t kEraseLooksPerTick = 4000;
 constexpr size_t kMaxErasures = 4096;
 constexpr size_t kErasePage = 2000;
 constexpr int64_t kEraseRetryNanos = 5 * kNanosPerSecond;
+constexpr int64_t kLongestWaitForCopiesNanos = 60 * kNanosPerSecond;
 
 }  // namespace
 
@@ -53,12 +55,23 @@ void Erasure::Tick() {
       continue;
     }
     if (entry.due_ns == 0) entry.due_ns = deps_.time.now() + deps_.options.delete_grace_ms * kNanosPerMilli;
-    if ((entry.due_ns > deps_.time.now() && waits) || Send(it->first, entry)) {
+    if ((entry.due_ns > deps_.time.now() && waits) || AwaitsCopies(it->first, entry) || Send(it->first, entry)) {
       ++it;
     } else {
       it = queue_.erase(it);
     }
   }
+}
+
+// After a recovery from a copy that lacks the delete, a file that was replaced would have neither version.
+bool Erasure::AwaitsCopies(ChunkId chunk, const Entry& entry) const {
+  if (deps_.time.now() > entry.due_ns + kLongestWaitForCopiesNanos || !deps_.copies.Lacks(entry.log_index)) return false;
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  const auto needs_room = [this](uint32_t member) {
+    const ServerInfo* server = deps_.servers.Find(ServerId(member));
+    return server != nullptr && server->up && server->full("");
+  };
+  return record && std::ranges::none_of(record->members(), needs_room) && deps_.options.rules.Hold(ServiceRule::kErasureAwaitsCopies);
 }
 
 // What found no place, a page at a time. Chunks that wait for servers that are down would take the places of all others.

@@ -1,5 +1,5 @@
-// Erases the chunks of committed deletes from their members: once the delete is on the master's disk and a
-// grace time has passed. Members that are down, or whose disk has failed, are asked when they report again; the
+// Erases the chunks of committed deletes from their members: once the delete is on the master's disk and in
+// the copies of the metadata, and a grace time has passed. Members that are down, or whose disk has failed, are asked when they report again; the
 // record goes when the last member erased its copy.
 //
 // Thread-safety: none; owned by the core thread.
@@ -15,6 +15,7 @@ namespace cairn::master {
 
 class Commander;
 class CommitPipeline;
+class CopyKeeper;
 class IdAllocator;
 class MetaReader;
 class RoundClock;
@@ -31,6 +32,7 @@ class Erasure {
     IdAllocator& ids;
     const ServerRegistry& servers;
     Commander& commander;
+    const CopyKeeper& copies;
   };
 
   explicit Erasure(const Deps& deps) : deps_(deps) {}
@@ -55,6 +57,7 @@ class Erasure {
   };
   // Commands are sent for the entry; false when nothing is left to do with it now.
   bool Send(ChunkId chunk, Entry& entry);
+  bool AwaitsCopies(ChunkId chunk, const Entry& entry) const;
   void Refill();
 
   const Deps deps_;

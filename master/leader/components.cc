@@ -124,7 +124,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       usage_keeper({time, timers, pipeline, space, events}),
       credits({time, meta, events, sessions, leases, broker, session_volumes, options.rules}),
       quota_deps{time, scheduler, pipeline, meta, sessions, leases, recoveries, credits},
-      erasure({options, time, pipeline, meta, ids, servers, commander}),
+      erasure({options, time, pipeline, meta, ids, servers, commander, copies}),
       reclaims({options, time, timers, scheduler, pipeline, shown, ids, broker, reconfigurations, deletes,
                 recoveries}),
       released({options, time, scheduler, pipeline, meta, ids, servers, reconfigurations, deletes}),
@@ -185,7 +185,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
              {options, time, pipeline, servers, audit, repair}),
       policy_checker({time, timers, meta, servers, repair}),
       announcer({time, timers, servers, sessions, to_sessions}),
-      server_keeper({log, time, pipeline, meta, ids, events, servers, repair, health}),
+      server_keeper({log, time, pipeline, meta, ids, events, servers, repair, health, copies}),
       disk_adoption({options, time, pipeline, ids, events, servers, evidence, audit, repair, server_keeper}),
       membership({options,
                   identity,
@@ -270,7 +270,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
                  .clone = {ids, broker, forgotten, reconfigurations, quota_deps, requests.waits},
                  .sharing = {options, time, timers, servers, commander}}),
       feeds({time, timers, scheduler, pipeline, meta, events, sessions, leases, broker, requests.base}),
-      metadata_admin({pipeline, meta, events, servers, gate, restore_report, backups, audit}),
+      metadata_admin({pipeline, meta, events, servers, gate, restore_report, backups, audit, copies}),
       rollback_admin({pipeline, meta, events, gate, power_cuts}),
       volume_admin({time, scheduler, pipeline, meta, ids, space, events, servers, sessions, broker,
                     volume_limits, [this] { capability_keys.TellServers(); }}),
@@ -311,7 +311,11 @@ CommitPipeline::Hooks Components::PipelineHooks() {
       .applied = std::bind_front(&LogTail::Keep, &tail),
       .effects = std::bind_front(&EffectDispatcher::Dispatch, &effects),
       .before_commit = [this] { commander.Flush(); },
-      .before_append = [this] { forgotten.NoteEpochs(); },
+      .before_append =
+          [this] {
+            forgotten.NoteEpochs();
+            copies.BeforeAppend();
+          },
       .before_release =
           [this] {
             broker.FlushRecalls();

@@ -45,6 +45,7 @@
 #include "master/control/server_keeper.h"
 #include "master/control/server_membership.h"
 #include "master/control/server_messages.h"
+#include "master/copies/copy_keeper.h"
 #include "master/feed/feed_service.h"
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
@@ -194,6 +195,10 @@ struct Components {
   RestoreReport restore_report;
   BackupState backups;
   RestoreWitnesses restore_witnesses{pipeline, events};
+
+  // copies/
+  CopyKeeper copies{{options, identity, time, timers, log.store(), pipeline, access, servers, commander},
+                    restore_report};
 
   // chunks/
   ChunkHistory history;

@@ -42,6 +42,7 @@ Status Leader::Start() {
   parts_->seeds.Reset(wall_ns);
   const bool new_cluster = !IsInitialized(parts_->meta);
   parts_->pipeline.Start(parts_->options.slice_chunks);
+  parts_->copies.Start();
   if (new_cluster) parts_->pipeline.Put(Family::kMeta, kTailsByDefaultKey, "");
   parts_->Tune();
   CAIRN_RETURN_IF_ERROR(parts_->access.Start(new_cluster));
@@ -305,6 +306,7 @@ void Leader::RunTicks() {
       [](Components& parts) { parts.adoption.Tick(); },
       [](Components& parts) { parts.form_adoption.Tick(); },
       [](Components& parts) { parts.forgotten.Tick(); },
+      [](Components& parts) { parts.copies.Tick(); },
       [](Components& parts) { parts.erasure.Tick(); },
       [](Components& parts) { parts.server_keeper.Tick(); },  // sees a drain before the last of it is moved
       [](Components& parts) { parts.repair.Tick(); },

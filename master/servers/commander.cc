@@ -64,7 +64,7 @@ void Commander::Flush() {
       const proto::SyncCommand& sync = next.command.sync();
       // A range may have to be read from disk, so it travels alone.
       const bool slow = next.command.has_sync() || next.command.has_fork() || next.command.has_sync_all() || next.command.has_digest() ||
-                        next.command.has_sharing() || next.command.has_read_aside() || next.command.has_cold();
+                        next.command.has_sharing() || next.command.has_read_aside() || next.command.has_cold() || next.command.has_metadata_copy();
       if (!slow && next.command.list().digest().empty()) {
         quick.push_back(std::move(next));
         if (quick.size() == options_.max_batch) SendBatch(server, state, &quick);

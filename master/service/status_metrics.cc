@@ -297,6 +297,20 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
         [](const StatusResponse& status) { return Values{One(Number(status.metadata().backup_interval_seconds()))}; });
   gauge("cairn_master_last_backup_timestamp_seconds", "When the newest scheduled backup was made; 0: there is none",
         [](const StatusResponse& status) { return Values{One(Number(status.metadata().last_backup_unix_seconds()))}; });
+  gauge("cairn_master_metadata_copies", "Chunkservers that are to keep a copy of the metadata, and those whose copy is at most a minute behind",
+        [](const StatusResponse& status) {
+          const proto::MetadataCopies& copies = status.metadata().copies();
+          return Values{Of("state", "wanted", copies.wanted()), Of("state", "current", copies.current())};
+        });
+  gauge("cairn_master_metadata_copy_age_seconds", "Age of the oldest change that no copy of the metadata on the data disks has",
+        [](const StatusResponse& status) { return Values{One(Number(status.metadata().copies().age_seconds()))}; });
+  gauge("cairn_master_metadata_copy_bytes", "Space that copies of the metadata take, by chunkserver", [](const StatusResponse& status) {
+    std::map<uint32_t, uint64_t> bytes;
+    for (const auto& copy : status.metadata().copies().copies()) bytes[copy.server()] += copy.bytes();
+    Values values;
+    for (const auto& [server, sum] : bytes) values.push_back({{{"server", "cs" + std::to_string(server)}}, Number(sum)});
+    return values;
+  });
   gauge("cairn_master_log_index", "The metadata log: the last entry, and the last one on disk",
         [](const StatusResponse& status) {
           return Values{Of("kind", "committed", Number(status.log_index())),

@@ -1,6 +1,6 @@
 # The interface, transactions and the in-memory store: all that the state machine needs.
 cairn_library(cairn_meta_txn
-  SOURCES memory_store.cc meta_store.cc meta_txn.cc read_cache.cc
+  SOURCES change_codec.cc memory_store.cc meta_store.cc meta_txn.cc read_cache.cc
   DEPS cairn_common)
 
 # The store on disk. RocksDB's headers are included in its .cc files only.

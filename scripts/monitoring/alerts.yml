@@ -252,6 +252,14 @@ groups:
           summary: Scheduled backups are overdue
           description: "No backup of the metadata succeeded for two intervals. `cairn status` says why."
 
+      - alert: CairnMetadataCopiesBehind
+        expr: cairn_master_metadata_copy_age_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The copies of the metadata on the data disks are behind
+          description: "Losing all masters would undo more than a minute of changes. `cairn status` says why."
+
       - alert: CairnReplicasHeld
         expr: cairn_master_replicas_set_aside{state="held"} > 0
         for: 10m

@@ -243,6 +243,10 @@ tests:
         values: 1x20
       - series: cairn_master_replicas_set_aside{instance="m1:9401", state="held"}
         values: 500x20
+      - series: cairn_master_metadata_copy_age_seconds{instance="m1:9401"}
+        values: 0+60x20
+      - series: cairn_master_metadata_copy_age_seconds{instance="unscheduled:9401"}
+        values: 2x20
       - series: cairn_master_last_backup_timestamp_seconds{instance="m1:9401"}
         values: 1x20
       - series: cairn_master_backup_interval_seconds{instance="m1:9401"}
@@ -266,6 +270,13 @@ tests:
             exp_annotations:
               summary: Scheduled backups are overdue
               description: "No backup of the metadata succeeded for two intervals. `cairn status` says why."
+      - eval_time: 15m
+        alertname: CairnMetadataCopiesBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "m1:9401"}
+            exp_annotations:
+              summary: The copies of the metadata on the data disks are behind
+              description: "Losing all masters would undo more than a minute of changes. `cairn status` says why."
       - eval_time: 15m
         alertname: CairnReplicasHeld
         exp_alerts:

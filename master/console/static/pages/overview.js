@@ -113,6 +113,13 @@ function lastBackup(metadata) {
   return seconds ? f.dateTime(seconds * 1000) : "none yet";
 }
 
+function metadataCopies(copies) {
+  if (!f.n(copies?.wanted)) return "none";
+  const hosts = new Set(copies.copies.filter((copy) => copy.state === "current").map((copy) => copy.host));
+  const places = hosts.size ? ` on ${[...hosts].join(", ")}` : "";
+  return `${copies.current} of ${copies.wanted} current${places}, ${f.duration(f.n(copies.age_seconds))} behind`;
+}
+
 function leadership(group) {
   const standbys = group.masters.filter((master) => master.role === "standby").length;
   return h("a", { href: "#/masters" }, `${group.leader}, with ${f.plural(standbys, "standby")}`);
@@ -154,6 +161,7 @@ export default {
           ["Version", status.version],
           ["Feature level", `${status.metadata.feature_level} of ${status.metadata.max_feature_level}`],
           ["Last backup", lastBackup(status.metadata)],
+          ["Copies on data disks", metadataCopies(status.metadata.copies)],
           ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${f.count(status.metadata.held_replicas)} held`],
         ]))),
       status.cold && coldData(status.cold),
