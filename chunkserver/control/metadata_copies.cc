@@ -12,7 +12,7 @@ namespace cairn::chunkserver {
 namespace {
 
 constexpr std::chrono::seconds kLongestDiskWait(5);
-// The master lists copies every ten seconds, so a copy of 30 GB is read once a day.
+// The master lists copies every ten seconds, so 35 GB are read in a day.
 constexpr uint64_t kCheckedPerListingBytes = 4U << 20;
 constexpr int64_t kCheckPauseNanos = 3600 * kNanosPerSecond;
 // A full cluster needs its copies too, so they may use a part of the reserve.
