@@ -1,5 +1,6 @@
 #include "master/copies/change_journal.h"
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -18,8 +19,8 @@ constexpr size_t kTrimmedPerStep = 128;
 }  // namespace
 
 bool BelongsInCopies(Family family, std::string_view key) {
-  return family != Family::kMeta || !(IsMachineLocal(family, key) || key.starts_with(kJournalPrefix) ||
-                                      key == kCopyHistoryKey || key.starts_with("log/"));
+  return family != Family::kMeta ||
+         !(IsMachineLocal(family, key) || key.starts_with(kJournalPrefix) || key == kCopyHistoryKey);
 }
 
 proto::CopyHistory LoadCopyHistory(const MetaReader& reader) {
@@ -46,8 +47,8 @@ bool NoteChanges(MetaTxn* batch, uint64_t log_index, uint64_t number) {
   for (size_t i = 0; i < kFamilyCount; ++i) {
     const auto family = static_cast<Family>(i);
     for (const auto& [key, value] : batch->changes(family)) {
-      // Every piece has the applied index. Sending one advances it, which must not call for another.
-      if (BelongsInCopies(family, key) && (family != Family::kMeta || key != keys::kAppliedIndex))
+      if (BelongsInCopies(family, key) &&
+          (family != Family::kMeta || std::ranges::count(kKeysOfEveryPiece, key) == 0))
         AppendChange({family, key, std::nullopt}, &changed);
     }
   }

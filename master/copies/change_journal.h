@@ -9,6 +9,7 @@
 // Thread-safety: as the reader or transaction.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <string_view>
@@ -18,7 +19,11 @@
 
 namespace cairn::master {
 
-// False for the journal itself, and for what ties a store to its machine or to etcd.
+// Keys of family kMeta that change with every batch: the applied index, and the position in etcd. Every piece
+// has them, and the journal does not. Sending a piece advances them, which must not call for another.
+inline constexpr std::array<std::string_view, 2> kKeysOfEveryPiece = {"state/applied", "log/position"};
+
+// False for the journal itself, and for what describes one machine.
 bool BelongsInCopies(Family family, std::string_view key);
 
 proto::CopyHistory LoadCopyHistory(const MetaReader& reader);

@@ -72,7 +72,8 @@ Result<PieceContent> ReadPiece(const MetaReader& snapshot, uint64_t history, con
   piece.next.journal_from = left.value_or(applied);
   if (position.scan_from && !left)
     piece.next.scan_from = AddScannedKeys(snapshot, *position.scan_from, max_bytes, &piece.changes);
-  AppendChange({Family::kMeta, keys::kAppliedIndex, keys::Key(applied)}, &piece.changes);
+  for (const std::string_view key : kKeysOfEveryPiece)
+    AppendChange({Family::kMeta, key, snapshot.Get(Family::kMeta, key)}, &piece.changes);
 
   proto::CopyPieceHeader& header = piece.header;
   header.set_history(history);

@@ -32,13 +32,16 @@ master::CoreOptions MasterOptions(const ServiceRules& rules) {
   return options;
 }
 
-Mix ChooseMix(World& world, const ServiceOptions& options) {
+Mix DrawMix(World& world, const ServiceOptions& options) {
   Mix drawn = options.seed % 3 == 0 ? Mix{kCold} : 0;
   if (options.seed % 5 < 2) drawn |= kClones;
   for (Mix each = 1; each < kCold; each *= 2) drawn |= world.Chance(400) ? each : 0;
   World dice(options.seed << 20, false);  // so that a further feature shifts no canary's seeds
   for (const Mix each : {kLocks, kFeed, kMoves, kCopies}) drawn |= dice.Chance(400) ? each : 0;
-  const Mix mix = options.mix.value_or(drawn);
+  return options.mix.value_or(dice.Chance(600) ? drawn | kMetadata : drawn);
+}
+
+Mix FitToFocus(Mix mix, const ServiceOptions& options) {
   switch (options.focus) {
     case Focus::kAdministrators:
       return mix | kDrains;
@@ -83,6 +86,11 @@ Mix ChooseMix(World& world, const ServiceOptions& options) {
   }
 }
 
+Mix ChooseMix(World& world, const ServiceOptions& options) {
+  const Mix drawn = DrawMix(world, options);
+  return FitToFocus(drawn, options) | (drawn & kMetadata);
+}
+
 }  // namespace
 
 Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
@@ -109,7 +117,7 @@ Cluster::Cluster(Kernel* os, const ServiceOptions& chosen)
 ServerNode& Cluster::AddServer() {
   const auto node = static_cast<NodeId>(servers.size() + 1);
   kernel.AddMachine(node, NewClock());
-  return *servers.emplace_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, node,
+  return *servers.emplace_back(std::make_unique<ServerNode>(&kernel, &timeline, &replicas, &copy_disks, node,
                                                             masters.addresses(), options.server_rules));
 }
 
@@ -122,6 +130,8 @@ NodeClock Cluster::NewClock() {
 
 Masters& Cluster::MakeMasters() {
   master::CoreOptions core = MasterOptions(options.service_rules);
+  if (Has(kMetadata)) core.metadata_copies = 3;
+  core.copy_piece_bytes = options.seed % 2 == 0 ? 2'000 : 50'000;
   if (options.seed / 2 % 2 == 1) core.slice_chunks = 2;
   if (options.focus == Focus::kVolumes ? options.seed % 2 == 1
                                        : options.focus == Focus::kEverything && options.seed % 7 == 0)

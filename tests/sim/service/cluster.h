@@ -10,6 +10,7 @@
 
 #include "tests/sim/os/kernel.h"
 #include "tests/sim/service/client_node.h"
+#include "tests/sim/service/copy_disks.h"
 #include "tests/sim/service/master_gateway.h"
 #include "tests/sim/service/master_group.h"
 #include "tests/sim/service/master_node.h"
@@ -48,6 +49,7 @@ class Cluster {
   const bool without_holes = Has(kQuotas) && world.Chance(500);  // in any file
   Timeline timeline;
   ReplicaWatch replicas;
+  CopyDisks copy_disks{this};
   const NodeClock master_clock;
   std::unique_ptr<MasterNode> single;
   std::unique_ptr<MasterGroup> group;

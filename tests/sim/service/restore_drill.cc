@@ -80,6 +80,49 @@ class RotatedFile {
   int writes_ = 1;
 };
 
+class ReplacedFile {
+ public:
+  ReplacedFile(Cluster& cluster, const Site& site) : cluster_(cluster), directory_(site.directory) {}
+
+  void Replace() {
+    const std::vector<std::byte> bytes(kBytes, static_cast<std::byte>(++version_));
+    cluster_.Do("a file is replaced", [&](const App& app) -> Status {
+      const std::string next = fmt::format("next-{}", ++names_);
+      CAIRN_ASSIGN_OR_RETURN(const client::Created file, app.client.Create(app.caller, directory_, next, {},
+                                                                           {.write = true, .sync = true}));
+      const Status written = app.client.Write(file.handle, 0, bytes).status();
+      CAIRN_RETURN_IF_ERROR(app.client.Close(file.handle));
+      CAIRN_RETURN_IF_ERROR(written);
+      return app.client.Rename(app.caller, directory_, next, directory_, "replaced", {});
+    });
+  }
+
+  int version() const { return version_; }
+
+  void Check(int least_version) {
+    cluster_.Do("a replaced file is readable after the loss of the masters", [&](const App& app) -> Status {
+      CAIRN_ASSIGN_OR_RETURN(const client::Entry entry,
+                             app.client.Lookup(app.caller, directory_, "replaced"));
+      CAIRN_ASSIGN_OR_RETURN(const client::Handle handle,
+                             app.client.Open(app.caller, entry.attr.inode, {.direct = true}));
+      std::vector<std::byte> found(kBytes);
+      Status read = app.client.Read(handle, 0, found).status();
+      CAIRN_RETURN_IF_ERROR(app.client.Close(handle));
+      if (read.ok() && (static_cast<int>(found[0]) < least_version || found != std::vector(kBytes, found[0])))
+        cluster_.world.Fail("a replaced file lost what the copies of the metadata had");
+      return read;
+    });
+  }
+
+ private:
+  static constexpr size_t kBytes = 4096;
+
+  Cluster& cluster_;
+  const InodeId directory_;
+  int version_ = 0;
+  int names_ = 0;
+};
+
 void TroubleOneServer(Cluster& cluster) {
   World& world = cluster.world;
   ServerNode& server = *cluster.servers[world.Random(cluster.servers.size())];
@@ -124,6 +167,31 @@ void RunRestoreDrill(Cluster& cluster, Restorer& restorer, const Site& site) {
   file.Rotate();
   file.Check();
   cluster.Do("the snapshots go", [](const App& app) { return RemoveSnapshots(app, "rotated-"); });
+}
+
+void RunLostMastersDrill(Cluster& cluster, Restorer& restorer, const Site& site) {
+  World& world = cluster.world;
+  ReplacedFile file(cluster, site);
+  file.Replace();
+  cluster.copy_disks.AwaitAndCompare();
+  if (world.Chance(500)) {
+    ServerNode& away = *cluster.servers.front();
+    away.Crash();
+    file.Replace();
+    cluster.RunFor(world.Between(10'000, 35'000));
+    away.Boot();
+    cluster.RunFor(5'000);
+    cluster.copy_disks.AwaitAndCompare();
+  }
+  const int copied = file.version();
+  for (int64_t left = world.Between(1, 5); left > 0; --left) {
+    file.Replace();
+    cluster.RunFor(world.Between(0, 1'500));
+  }
+  if (!restorer.TakeCopy()) return world.Fail("no chunkserver has a copy of the metadata");
+  restorer.Restore();
+  cluster.RunFor(20'000);
+  file.Check(copied);
 }
 
 }  // namespace cairn::sim::service

@@ -13,4 +13,9 @@ namespace cairn::sim::service {
 
 void RunRestoreDrill(Cluster& cluster, Restorer& restorer, const Site& site);
 
+// A file is replaced by rename again and again, also while a holder of the metadata's copies is away for
+// long. Then the masters are lost, and the file must read as one of its versions after a restore from such a
+// copy.
+void RunLostMastersDrill(Cluster& cluster, Restorer& restorer, const Site& site);
+
 }  // namespace cairn::sim::service

@@ -11,6 +11,20 @@ void Restorer::BackUp() {
   cluster_.world.Trace("the metadata is backed up");
   if (cluster_.single) cluster_.single->SyncDisk();  // as a real backup does
   backup_ = ForgetfulStore::CopyOf(cluster_.masters.core()->store());
+  if (first_backup_index_ == 0) first_backup_index_ = master::AppliedIndex(*backup_->Latest());
+}
+
+bool Restorer::TakeCopy() {
+  const size_t count = cluster_.servers.size();
+  for (size_t left = count, at = cluster_.world.Random(count); left > 0; --left, ++at) {
+    std::unique_ptr<master::MetaStore> copy =
+        cluster_.copy_disks.Newest(cluster_.servers[at % count]->node());
+    if (copy == nullptr || master::AppliedIndex(*copy->Latest()) < first_backup_index_) continue;
+    cluster_.world.Mark("the metadata was restored from a copy on a data disk");
+    backup_ = std::move(copy);
+    return true;
+  }
+  return false;
 }
 
 void Restorer::Restore() {

@@ -16,6 +16,8 @@ class Restorer {
 
   // Keeps the previous backup if no master leads.
   void BackUp();
+  // Takes the copy on some server's disk in place of the backup. False if no server has one.
+  bool TakeCopy();
   void Restore();
   // Of chunks from before the restore: those of the backup, and those that a client has brought back.
   // The workloads notice if one of theirs is among them.
@@ -24,6 +26,7 @@ class Restorer {
  private:
   Cluster& cluster_;
   std::unique_ptr<master::MetaStore> backup_;
+  uint64_t first_backup_index_ = 0;  // older metadata may lack the files that the workloads prepared
   int64_t accept_from_ms_ = 0;
 };
 

@@ -8,11 +8,12 @@
 
 namespace cairn::sim::service {
 
-ServerNode::ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, NodeId node,
-                       std::vector<std::string> masters, chunkserver::ServerRules rules)
+ServerNode::ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, CopyDisks* copies,
+                       NodeId node, std::vector<std::string> masters, chunkserver::ServerRules rules)
     : kernel_(*kernel),
       timeline_(*timeline),
       watch_(*watch),
+      copies_(*copies),
       node_(node),
       masters_(std::move(masters)),
       rules_(rules) {
@@ -33,7 +34,9 @@ void ServerNode::Run() {
       .lanes_at_any_rate = true,
       .read_threads = 2,
       .local_reads = false,
-      .commands = {.flush_threads = 2, .syncs = 2},
+      .commands = {.flush_threads = 2,
+                   .syncs = 2,
+                   .run_copy = std::bind_front(&CopyDisks::Run, &copies_, node_)},
       .copier = {.request_timeout_ms = 1'500},
       .scrubber = {.first_pass_after_ms = 15'000, .pass_interval_ms = 30'000},
       .control = {.masters = masters_,
@@ -71,6 +74,7 @@ void ServerNode::LosePower() {
 void ServerNode::LoseDisk() {
   LosePower();
   kernel_.WipeDisk(node_);
+  copies_.Wipe(node_);
   const chunkserver::DiskIdentity before = disk().identity();
   CAIRN_CHECK(disks_.emplace_back(std::make_unique<ModelStore>(&kernel_, &watch_))
                   ->SetIdentity(before.cluster, before.server_uuid, before.server)

@@ -10,6 +10,7 @@
 
 #include "chunkserver/control/server_rules.h"
 #include "tests/sim/os/kernel.h"
+#include "tests/sim/service/copy_disks.h"
 #include "tests/sim/service/model_store.h"
 #include "tests/sim/service/timeline.h"
 
@@ -17,7 +18,7 @@ namespace cairn::sim::service {
 
 class ServerNode {
  public:
-  ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, NodeId node,
+  ServerNode(Kernel* kernel, Timeline* timeline, ReplicaWatch* watch, CopyDisks* copies, NodeId node,
              std::vector<std::string> masters, chunkserver::ServerRules rules);
 
   NodeId node() const { return node_; }
@@ -45,6 +46,7 @@ class ServerNode {
   Kernel& kernel_;
   Timeline& timeline_;
   ReplicaWatch& watch_;
+  CopyDisks& copies_;
   const NodeId node_;
   NodeId host_ = node_;
   const std::vector<std::string> masters_;

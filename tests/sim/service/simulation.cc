@@ -113,22 +113,27 @@ class Simulation {
     if (focus == Focus::kReadOnlyDisks) return RunReadOnlyDrill(cluster_, InUse().site());
     if (focus == Focus::kMovedDisks) return RunAdoptionDrill(cluster_, InUse().site());
     if (focus == Focus::kLateWriter) return RunLateWriterDrill(cluster_, InUse().site());
+    if (focus == Focus::kRotatedRestore && cluster_.Has(kMetadata) && world_.Chance(500))
+      return RunLostMastersDrill(cluster_, restorer_, InUse().site());
     if (focus == Focus::kRotatedRestore) return RunRestoreDrill(cluster_, restorer_, InUse().site());
     cluster_.SetQuiet(false);
     if (cluster_.Has(kCold)) BeginColdSeasons(cluster_, options_.hostile_ms / (focus == Focus::kCalm ? 2 : 1));
     if (focus == Focus::kCalm) return cluster_.RunFor(options_.hostile_ms / 2);
     if (focus == Focus::kMasterDrills) return drills_->Run(options_.drill, options_.seed);
     const int64_t restore_ms = cluster_.Has(kRestore) ? world_.Between(1'000, options_.hostile_ms / 2) : 0;
+    cluster_.copy_disks.SetFaulty(true);
     faults_.Begin(restore_ms + options_.hostile_ms);
     if (cluster_.Has(kRestore)) {
       restorer_.BackUp();
       world_.At(world_.now() + world_.Between(0, restore_ms - 1), [this] { restorer_.BackUp(); });
       cluster_.RunFor(restore_ms);
+      if (cluster_.Has(kMetadata) && world_.Chance(500)) restorer_.TakeCopy();
       restorer_.Restore();
       InUse().site().rolled_back = true;
     }
     cluster_.RunFor(options_.hostile_ms);
     faults_.End();
+    cluster_.copy_disks.SetFaulty(false);
     cluster_.RunFor(2'000);
   }
 
@@ -151,6 +156,7 @@ class Simulation {
     };
     cluster_.Await("promise 4: the cluster heals", options_.peace_ms, why_not_whole);
     cluster_.timeline.OnHealed();
+    if (cluster_.Has(kMetadata)) cluster_.copy_disks.AwaitAndCompare();
     if (!world_.cases.Judge(Checked::kPolicies, ExcuseIf(administrator == nullptr, Excuse::kNoAdministrator))) return;
     cluster_.Await("surplus copies go", kPatrolMs, [&] { return why_not_whole() + wholeness_.WhatIsLeftOver(); });
   }
