@@ -148,6 +148,7 @@ void CopySender::NoteListed(ServerId server, const proto::KeptCopies& kept) {
     copy.disk = listed.disk();
     copy.leaving = listed.leaving();
     if (listed.damaged() && copy.following()) copy.kind = CopyKind::kStuck;
+    if (listed.damaged()) copy.current_unix_seconds = 0;
     Classify(&copy);
     if (table_.IsCurrent(copy) && !copy.leaving) host.problem.clear();
   }

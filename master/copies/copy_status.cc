@@ -106,7 +106,7 @@ void AddCopyStatus(const CopyKeeper& keeper, bool restored, proto::StatusRespons
       shown->set_state(info->up ? StateOfCopy(host, copy, now_seconds) : "away");
       shown->set_unix_seconds(copy.current_unix_seconds);
       current |= shown->state() == "current";
-      if (!copy.following() || !info->up) continue;
+      if (copy.kind == CopyKind::kEarlier || copy.kind == CopyKind::kOtherKey || !copy.complete()) continue;
       status->set_encrypted(!copy.header.key_id().empty());
       newest_seconds = std::max(newest_seconds, copy.current_unix_seconds);
     }

@@ -1,5 +1,5 @@
-// The parsers of tokens, certificates, identities, the sealed authority, capabilities and TLS, each with an
-// input that it accepts. Shared by the coverage-guided fuzzer and the seeded test.
+// The parsers of tokens, certificates, identities, the sealed authority, capabilities, TLS and copies of the
+// metadata, each with an input that it accepts. Shared by the coverage-guided fuzzer and the seeded test.
 #pragma once
 
 #include <cstdlib>
@@ -15,7 +15,10 @@
 #include "common/security/principal_uri.h"
 #include "common/wire/capabilities.h"
 #include "master/access/seal.h"
+#include "master/copies/copy_restore.h"
+#include "master/copies/piece_format.h"
 #include "master/feed/feed_cursor.h"
+#include "master/store/memory_store.h"
 #include "tests/net/test_authority.h"
 
 namespace cairn::fuzz {
@@ -92,6 +95,29 @@ inline bool AcceptsSecurityRecord(std::string_view input) {
               "an altered authority opens");
   return true;
 }
+
+inline std::string ExampleCopy(const std::string& key) {
+  proto::CopyPieceHeader header;
+  header.set_key_id(master::CopyKeyId(key));
+  header.set_whole(true);
+  return *master::SealPiece(header, header.SerializeAsString(), *master::CompressChanges("\1\1k\2vv"), key);
+}
+
+// A copy of the metadata that has this one piece.
+inline bool RestoresCopy(std::string_view input, const std::string& key) {
+  const auto pieces = [input] {
+    return [input, given = false]() mutable -> Result<std::string> {
+      if (std::exchange(given, true)) return Status(StatusCode::kNotFound, "the end");
+      return std::string(input);
+    };
+  };
+  const auto store = master::NewMemoryStore({1, 2});
+  if (!master::ApplyCopy(pieces(), key, master::CheckCopy(pieces(), key), store.get()).ok()) return false;
+  CAIRN_CHECK(key.empty() || store->Latest()->Get(master::Family::kInodes, "k") == "vv", "a forged copy");
+  return true;
+}
+inline bool AcceptsOpenCopy(std::string_view input) { return RestoresCopy(input, ""); }
+inline bool AcceptsSealedCopy(std::string_view input) { return RestoresCopy(input, kFuzzClusterKey); }
 
 // A stored identity, whose identity.json each input replaces.
 struct FuzzIdentity {
@@ -176,6 +202,8 @@ inline std::vector<SecurityTarget> SecurityTargets() {
       {"identity.json", AcceptsIdentityJson,
        R"({"name": "web", "role": "admin", "token_id": "ab", "masters": ["m1:9400", "[::1]:9400"], )"
        R"("cluster": "11111111111111111111111111111111"})"},
+      {"open copy of the metadata", AcceptsOpenCopy, ExampleCopy("")},
+      {"sealed copy of the metadata", AcceptsSealedCopy, ExampleCopy(kFuzzClusterKey)},
   };
 }
 
