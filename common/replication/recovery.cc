@@ -109,11 +109,15 @@ bool Reconfiguration::Votes(const Member& member, Stamp base) const {
 
 Stamp Reconfiguration::OnRecord() const { return std::max(input_.sealed, input_.old.base); }
 
-// R that have more than is on record, from epochs that it knows nothing of.
+// R that have more than is on record, from epochs that it knows nothing of. What an amnesic one forgot may be on any server,
+// since the members of its configuration are not on record.
 bool Reconfiguration::LaterOnesSpeak() const {
-  const auto later = std::count_if(members_.begin(), members_.end(), [this](const Member& member) {
+  const auto unheard = [](const Member& member) { return IsAsked(member) && member.fence != Ask::kAnswered; };
+  const bool all_answered = input_.outside_is_complete && std::ranges::none_of(members_, unheard);
+  const auto later = std::count_if(members_.begin(), members_.end(), [&](const Member& member) {
     const Stamp has = member.info.accepted;
-    return member.fence == Ask::kAnswered && !member.info.amnesic && has > OnRecord() && has.epoch > input_.old.epoch && !DecidedAgainst(has);
+    if (member.info.amnesic && !all_answered) return false;
+    return member.fence == Ask::kAnswered && has > OnRecord() && has.epoch > input_.old.epoch && !DecidedAgainst(has);
   });
   return !input_.outside.empty() && later >= static_cast<std::ptrdiff_t>(ReadQuorum(input_.old));
 }
@@ -208,7 +212,8 @@ void Reconfiguration::TryToChooseBase() {
   if (const Member* later = LaterThan(reached); later != nullptr && !with_outside_) {
     damaged_ = true;
     damage_ = ToString(later->server) + " is at " + ToString(later->info.accepted) + ", which is newer than the master's record, and " +
-              std::to_string(ReadQuorum(input_.old)) + " servers must answer to determine the newest version";
+              std::to_string(ReadQuorum(input_.old)) + " servers with such a copy must answer to determine the newest version" +
+              (later->info.amnesic ? "; after a power cut or a change of disks, all other servers must answer too" : "");
     return;
   }
   const Member* best = Best(false);
@@ -595,6 +600,7 @@ std::string Reconfiguration::WaitReason() const {
   const Stamp reached = BestSoFar();
   for (const Member& member : members_) {
     const bool fencing = phase_ == Phase::kFencing;
+    if (fencing && member.outside && member.fence == Ask::kError) missing.push_back({member.server, member.problem});
     if (fencing ? !member.in_old : !member.in_new) continue;
     if (fencing ? member.fence == Ask::kAnswered : member.install == Install::kDone) {
       if (!fencing || Votes(member, reached)) {
@@ -614,7 +620,7 @@ std::string Reconfiguration::WaitReason() const {
   if (phase_ == Phase::kFencing) {
     std::string reason = std::to_string(have) + " of the " + std::to_string(ReadQuorum(input_.old)) +
                          " answers required from the replicas of epoch " + ToString(input_.old.epoch);
-    if (damaged_) reason = damage_ + "; " + reason;
+    if (damaged_) reason = have >= ReadQuorum(input_.old) ? damage_ : damage_ + "; " + reason;
     return missing.empty() ? reason : reason + "; waiting for " + DescribeProblems(missing);
   }
   return std::to_string(have) + " of the " + std::to_string(Required()) + " replicas required are at version " +

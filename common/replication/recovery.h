@@ -35,7 +35,8 @@
 //
 // Servers outside the old configuration that have newer copies (ReconfigureInput::outside) are asked as well. What they have counts when R
 // that answered have more than the record, from later epochs: they speak for the configuration that came after, of which the record knows
-// nothing. With accept_loss it always does. While fewer have come, and one of them has more than the old members, nobody decides.
+// nothing. Amnesic ones are among those R only when all that have a copy have answered (ReconfigureInput::outside_is_complete).
+// With accept_loss it always counts. While fewer have come, and one of them has more than the old members, nobody decides.
 //
 // R answers are needed to find acknowledged writes that the record lacks. Fewer do where those are known otherwise: see
 // ReconfigureInput::seal_is_last and ::dropped.
@@ -82,6 +83,8 @@ struct ReconfigureInput {
   Epoch decided_below;
   // Others that say they have something newer: members of a configuration that the record has forgotten (a restored backup). They are asked, too.
   std::vector<ServerId> outside;
+  // Every server that is not declared lost has said whether it belongs in `outside`.
+  bool outside_is_complete = false;
   // No write epoch was granted since `sealed`, and the master cannot have forgotten one: one intact copy of the seal decides, also outside.
   bool seal_is_last = false;
   // Members that the writer of old.epoch dropped, each with the highest seq for which it counts. Such a member is as good as fenced there, so

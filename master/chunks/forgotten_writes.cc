@@ -203,7 +203,11 @@ void ForgottenWrites::OnReplica(ServerId server, const replication::ReplicaInfo&
   const Range* range = RangeOf(info.accepted.epoch);
   if (sealed ? info.accepted <= FromProto(record.sealed()) : range == nullptr) return;
   if (range != nullptr && IsRestored(*range) && !IsMember(record, server)) {
-    if (outside_.size() >= kMaxOutside && !outside_.contains(info.chunk)) return;
+    if (!outside_.contains(info.chunk)) {
+      outside_overflowed_ |= outside_.size() >= kMaxOutside;
+      if (outside_.size() >= kMaxOutside) return;
+      if (outside_overflowed_) partly_outside_.insert(info.chunk);
+    }
     outside_[info.chunk][server] = info.accepted;
     const std::vector<ServerId> outside = Outside(info.chunk, record);
     ReconfigureOp* procedure = deps_.reconfigurations.Running(info.chunk);
@@ -342,7 +346,7 @@ std::optional<ForgottenWrites::Doubt> ForgottenWrites::About(ChunkId chunk) {
   if (certain >= needed || (heard >= needed && waited_enough)) return Decide(chunk, *record);
   const std::string cause = std::ranges::any_of(epochs_, IsRestored) ? "a backup was restored" : "the master lost power";
   return Doubt{cause + ", and " + silent + " did not say yet whether chunk " + ToString(chunk) +
-                   " has writes that the master does not know; start it, or say that it is lost: cairn server remove",
+                   " has writes that the master does not know; start it or move its disks, and only if it is gone for good run `cairn server remove --force`",
                since_ns};
 }
 
@@ -434,6 +438,7 @@ Stamp ForgottenWrites::NewestReplica(ChunkId chunk) const {
 void ForgottenWrites::ForgetReplicas(ChunkId chunk) {
   if (newer_.contains(chunk)) newer_.at(chunk).accepted.clear();
   outside_.erase(chunk);
+  partly_outside_.erase(chunk);
 }
 
 std::optional<ForgottenWrites::Doubt> ForgottenWrites::AboutForm(ChunkId chunk) {
@@ -476,6 +481,7 @@ void ForgottenWrites::Tick() {
       resolving_.erase(newer.inode);
       newer_.erase(chunk);
       outside_.erase(chunk);
+      partly_outside_.erase(chunk);
       continue;
     }
     turn_.push_back(chunk);

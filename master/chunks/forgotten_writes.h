@@ -124,6 +124,8 @@ class ForgottenWrites {
   std::string NotAsked(const proto::ChunkRecord& record, bool also_down);
   // Who is no member on record, and has what came after the backup that was restored.
   std::vector<ServerId> Outside(ChunkId chunk, const proto::ChunkRecord& record) const;
+  // No server but a removed one can be missing from that list.
+  bool OutsideIsComplete(ChunkId chunk) const { return EverybodyAnswered() && !partly_outside_.contains(chunk); }
   // These go on with it, as the members on record may be gone. Empty: there are too few servers.
   std::vector<ServerId> NextMembers(ChunkId chunk, const proto::ChunkRecord& record) const;
   // Why nobody can say yet whether the seal on record is the last one; nullopt: it is. since_ns: from when on it could have been decided, if
@@ -176,6 +178,8 @@ class ForgottenWrites {
   std::set<ServerId> unasked_;   // cannot be asked
   std::unordered_map<ChunkId, Newer> newer_;
   std::unordered_map<ChunkId, std::map<ServerId, Stamp>> outside_;  // bounded; also while they are too few
+  bool outside_overflowed_ = false;
+  std::set<ChunkId> partly_outside_;  // those of outside_ that came in after that, and may lack a server
   std::map<InodeId, ChunkId> resolving_;  // files whose readers were asked to give them back for that
   std::unordered_map<ChunkId, uint64_t> deciding_;  // the log index of the decision, until it is on disk
   std::deque<ChunkId> turn_;  // those of newer_, in the order in which Tick looks at them

@@ -233,6 +233,8 @@ bool ReconfigureOp::Begin() {
     for (ServerId server : deps_.forgotten.Outside(request_.chunk, *record)) {
       if (std::find(input.outside.begin(), input.outside.end(), server) == input.outside.end()) input.outside.push_back(server);
     }
+    std::erase_if(input.outside, [this](ServerId server) { return IsRemoved(deps_.servers, server); });
+    input.outside_is_complete = !input.outside.empty() && deps_.forgotten.OutsideIsComplete(request_.chunk);
     if (members.empty() && !input.outside.empty()) members = deps_.forgotten.NextMembers(request_.chunk, *record);
   }
   // Members that were asked for may be too few by now: the policy can change between two attempts.
@@ -410,6 +412,10 @@ bool ReconfigureOp::Outdated() const {
   const bool awaited_forever = request_.purpose != ReconfigurePurpose::kMove && request_.purpose != ReconfigurePurpose::kLiveWriter;
   if (awaited_forever && source_is_corrupt() && corrupt_.empty() && input.outside.empty() && attempts_ < kMaxAttempts) return true;
   if (Undecided() && !input.accept_loss) {  // more may be known by now
+    if (!input.seal_is_last && !input.outside.empty()) {
+      if (!input.outside_is_complete && deps_.forgotten.OutsideIsComplete(request_.chunk)) return true;
+      if (std::ranges::any_of(input.outside, removed)) return true;
+    }
     if (!input.seal_is_last && input.outside.empty() && deps_.forgotten.SealIsLast(request_.chunk, *record)) return true;
     const auto unasked = [&](const auto& spare) {
       return HasSealedBytes(spare.second, input.sealed) && deps_.servers.IsUp(spare.first) && !Contains(input.outside, spare.first);

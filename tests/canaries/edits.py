@@ -33,6 +33,13 @@ CANARIES = [
            '  if (Broken("looked_up_epoch_is_not_granted")) chunk.granted = place.config.epoch;\n'
            '  chunk.place = std::move(place);',
            "client_data_test", "WholeAppendTest.ARevokedWriterCannotUse*"),
+    Canary("amnesic_moved_copies_count", "common/replication/recovery.cc",
+           "if (member.info.amnesic && !all_answered)",
+           'if (member.info.amnesic && (!all_answered || Broken("amnesic_moved_copies_count")))',
+           "service_sim_test", "*.MovedChunksOutlive*"),
+    Canary("amnesic_moved_copies_await_all", "common/replication/recovery.cc",
+           "const bool all_answered = ", 'const bool all_answered = Broken("amnesic_moved_copies_await_all") || ',
+           "service_sim_test", "*.MovedChunksOutlive*"),
     Canary("each_lost_write_fails", "client/ops/write_ops.cc",
            "last.number > errors ?",
            'last.number > errors && !Broken("each_lost_write_fails") ?',

@@ -76,6 +76,34 @@ TEST(Reconfiguration, WhoHasWhatCameAfterTheRecordDecidesWhenEnoughOfThemAnswer)
   }
 }
 
+TEST(Reconfiguration, AmnesicOnesOutsideDecideOnlyWhenEveryServerHasAnswered) {
+  constexpr ServerId kE{5}, kF{6};
+  struct Row {
+    bool complete, third_up;
+    Stamp base;  // zero: it waits
+  };
+  for (const Row& row : {Row{true, true, S(9, 14)}, Row{true, false, {}}, Row{false, true, {}}}) {
+    ReconfigureInput input = Input();
+    input.open = false;
+    input.sealed = S(5, 10);
+    input.epoch = Epoch{20};
+    input.outside = input.members = {kD, kE, kF};
+    input.outside_is_complete = row.complete;
+    Reconfiguration r(input);
+    const auto amnesic_at = [](Stamp stamp) {
+      ReplicaInfo info = At(stamp);
+      info.amnesic = true;
+      return info;
+    };
+    for (ServerId old : {kA, kB, kC}) Fenced(r, old, {});
+    for (ServerId later : {kD, kE}) Fenced(r, later, amnesic_at(S(9, 12)));
+    r.OnFenceReply(kF, row.third_up ? Status::Ok() : kDown, amnesic_at(S(9, 14)));
+    EXPECT_EQ(r.base(), row.base) << r.WaitReason();
+    EXPECT_EQ(r.WaitReason().find("3 of the 2"), std::string::npos) << r.WaitReason();
+    EXPECT_EQ(r.WaitReason().find("cs6 (unavailable") != std::string::npos, !row.third_up) << r.WaitReason();
+  }
+}
+
 TEST(Reconfiguration, TheOldOnesDoNotDecideWhileSomebodyHasMore) {
   for (const Stamp later : {S(9, 12), S(9, 10)}) {
     ReconfigureInput input = Input(ReconfigurePurpose::kRepair);

@@ -185,6 +185,18 @@ TEST_F(ServiceSimulator, ARestoreKeepsFilesWhoseSnapshotsRotated) {
   EXPECT_GT(Run(Focus::kRotatedRestore, 30).marks["a replica borrowed from a relative"], 0u);
 }
 
+TEST_F(ServiceSimulator, MovedChunksOutliveARestoreAndAPowerCut) {
+  std::map<std::string, uint64_t> marks;
+  for (uint64_t seed = 4; seed <= 120 && !HasFailure(); seed += 4) {
+    const SimulationResult result = SimulateService({.seed = seed, .focus = Focus::kRotatedRestore, .mix = 0});
+    EXPECT_EQ(result.failure, "") << "replay with: cairn-sim --service --focus 25 --with none --seed " << seed;
+    for (const auto& [mark, times] : result.marks) marks[mark] += times;
+  }
+  const uint64_t late = marks["the last holder of a moved chunk came late"];
+  EXPECT_GT(late, 5u);
+  EXPECT_GT(marks["a moved chunk outlived a restore and a power cut"], late + 5);
+}
+
 TEST_F(ServiceSimulator, MembersAreTakenBackWhileTheirWritersGoOn) {
   EXPECT_GT(Run(Focus::kTakeBack, 15).marks["a writer asked for a member back"], 0u);
 }

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "tests/sim/service/moved_chunk_drill.h"
 #include "tests/sim/service/snapshot_user.h"
 
 namespace cairn::sim::service {
@@ -141,6 +142,8 @@ void TroubleOneServer(Cluster& cluster) {
 }  // namespace
 
 void RunRestoreDrill(Cluster& cluster, Restorer& restorer, const Site& site) {
+  if (cluster.options.seed % 4 == 0 && !cluster.Has(kCold))
+    return RunMovedChunkDrill(cluster, restorer, site);
   World& world = cluster.world;
   RotatedFile file(cluster, site);
   if (world.Chance(500)) file.Rotate();
