@@ -128,7 +128,7 @@ Status AcceptLoss(Context& context, const LossOptions& options) {
     RewriteStrings(chunk, EscapeLine);  // the question is text even with --json
     CAIRN_RETURN_IF_ERROR(Confirm(context, ExplainText(chunk) +
                                                "\nThis gives up the newest data of this chunk for good; it goes on from the best copy "
-                                               "that is left.\nServers that come back later with newer data are ignored."));
+                                               "that is left.\nServers that come back later with newer data are ignored. `cairn loss list` says what to try first."));
   }
   proto::AcceptLossRequest request;
   request.set_chunk(id);

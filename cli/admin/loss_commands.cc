@@ -18,12 +18,14 @@
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
 #include "common/escape.h"
+#include "common/replication/loss_advice.h"
 #include "common/snapshot_inodes.h"
 
 namespace cairn::cli {
 namespace {
 
 constexpr size_t kAcceptsAtATime = 32;
+constexpr char kNothingLost[] = "No data is lost";
 
 struct LossSelection {
   std::vector<std::string> paths;
@@ -75,25 +77,42 @@ Result<FoundLosses> FindLosses(Context& context, std::vector<std::string> paths)
   return found;
 }
 
-std::string LossesText(const std::vector<proto::LostRange>& ranges) {
+std::string AdviceText(Context& context, const std::vector<std::string>& masters) {
+  const auto status = AdminClient(context, masters).ClusterStatus();
+  replication::AbsentServers absent;
+  if (status.ok()) {
+    for (const proto::ServerStatus& server : status->servers()) absent.Add(server);
+    if (absent.empty())
+      return "No server or disk is missing. Unless a line above advises otherwise, what is left is `cairn "
+             "loss "
+             "accept`, which cannot be undone.";
+  }
+  std::string text = "Go in this order:";
+  int number = 0;
+  for (const std::string& step :
+       status.ok() ? replication::LossAdvice(absent) : replication::GeneralLossAdvice())
+    text += fmt::format("\n  {}. {}", ++number, step);
+  return text;
+}
+
+std::string LossesText(Context& context, const FoundLosses& found) {
   std::string text;
   std::set<uint64_t> files;
   std::set<uint64_t> chunks;
   uint64_t bytes = 0;
-  for (const proto::LostRange& range : ranges) {
+  for (const proto::LostRange& range : found.ranges) {
     if (files.insert(range.inode()).second) text += Printable(range.path()) + "\n";
     text += fmt::format("  {} bytes at offset {}: {}\n",
                         range.length() == 0 ? "an unknown number of" : std::to_string(range.length()),
                         range.offset(), Printable(range.reason()));
     if (chunks.insert(range.chunk()).second) bytes += range.length();
   }
-  if (ranges.empty()) return "No data is lost";
   if (IsSnapshotInode(InodeId(*files.rbegin())))
     text += "If a metadata restore brought back removed snapshots, run `cairn snapshot remove` again.\n";
-  return text + fmt::format(
-                    "{} files have {} chunks ({}) that cannot be repaired from the servers that are "
-                    "up.\nStart any missing servers, or use `cairn loss accept` if they are gone for good",
-                    files.size(), chunks.size(), HumanBytes(bytes));
+  return text +
+         fmt::format("{} files have {} chunks ({}) that cannot be repaired from the servers that are up.\n",
+                     files.size(), chunks.size(), HumanBytes(bytes)) +
+         AdviceText(context, found.masters);
 }
 
 Status ListRolledBack(Context& context, const LossSelection& options) {
@@ -125,10 +144,10 @@ Status ListLosses(Context& context, const LossSelection& options) {
                    << std::endl;
   } else if (found.ranges.empty()) {
     const std::string text = rolled_back.Text();
-    const std::string none = found.incomplete.empty() ? LossesText({}) : "no loss is known yet";
+    const std::string none = found.incomplete.empty() ? kNothingLost : "no loss is known yet";
     *context.out << (text.empty() ? none + "\n" : text) << std::flush;
   } else {
-    *context.out << LossesText(found.ranges) << (rolled_back.files.empty() ? "\n" : "\n\n")
+    *context.out << LossesText(context, found) << (rolled_back.files.empty() ? "\n" : "\n\n")
                  << rolled_back.Text() << std::flush;
   }
   if (!found.ranges.empty()) context.exit_code = kExitMismatch;
@@ -159,9 +178,10 @@ Status AcceptLosses(Context& context, const LossSelection& options) {
   if (options.reason.empty()) return {StatusCode::kInvalidArgument, "--reason must not be empty"};
   CAIRN_ASSIGN_OR_RETURN(auto found, FindLosses(context, options.paths));
   if (!options.yes && !found.ranges.empty()) {
-    CAIRN_RETURN_IF_ERROR(Confirm(context, LossesText(found.ranges) +
-                                               ".\nEach goes on from the best copy that is left, or reads as "
-                                               "zeros. This cannot be undone, even if a server comes back."));
+    CAIRN_RETURN_IF_ERROR(
+        Confirm(context, LossesText(context, found) +
+                             "\nEach chunk goes on from the best copy that is left, or reads "
+                             "as zeros. This cannot be undone, even if a server comes back."));
   }
   std::set<uint64_t> chunks;  // a shared one is accepted once
   std::erase_if(found.ranges, [&](const auto& range) { return !chunks.insert(range.chunk()).second; });
@@ -195,7 +215,7 @@ Status AcceptLosses(Context& context, const LossSelection& options) {
     CAIRN_RETURN_IF_ERROR(progress.Tell(fmt::format("{} of {} chunks done", done, found.ranges.size())));
   }
   if (context.json || found.ranges.empty())
-    *context.out << (context.json ? JsonText(list) : LossesText({})) << std::endl;
+    *context.out << (context.json ? JsonText(list) : kNothingLost) << std::endl;
   return Status::Ok();
 }
 

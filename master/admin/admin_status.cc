@@ -77,8 +77,8 @@ void AddMissingDisk(const ServerInfo& server, const proto::DiskRecord& record, p
   one->set_problem("not among the server's data directories any more; what it held is copied again from others");
   if (server.mode == proto::SERVER_REMOVED) return;
   response->add_warnings(ToString(server.id) + " disk " + record.path() + " (" + record.disk_uuid() +
-                         ") is missing from the server's `data` setting. If it is gone for good, run cairn disk forget " +
-                         record.disk_uuid() + ". Otherwise add it again, or give it to another server with --adopt " + ToString(server.id));
+                         ") is missing from the server's `data` setting. Add it again, or give it to another server with --adopt " +
+                         ToString(server.id) + ". If it is gone for good, run cairn disk forget " + record.disk_uuid());
 }
 
 void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::StatusResponse* response) {

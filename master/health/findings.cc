@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "common/escape.h"
+#include "common/replication/loss_advice.h"
 #include "master/health/policy_census.h"
 #include "master/servers/usable_space.h"
 #include "master/state/queries.h"
@@ -77,10 +78,25 @@ void AddClonedMachines(const ServerRegistry& servers, proto::StatusResponse* sta
   }
 }
 
+void AddLossAdvice(proto::StatusResponse* status) {
+  if (status->chunks_damaged() == 0 && status->chunks_below_quorum() == 0) return;
+  replication::AbsentServers absent;
+  for (const proto::ServerStatus& server : status->servers()) absent.Add(server);
+  if (absent.empty()) return;
+  std::string text = "if files cannot be read, go in this order:";
+  int number = 0;
+  for (const std::string& step : replication::LossAdvice(absent)) {
+    text += number == 0 ? " (" : "; (";
+    text += std::to_string(++number) + ") " + step;
+  }
+  status->add_notes(text);
+}
+
 }  // namespace
 
 void AddServerFindings(const ServerRegistry& servers, const SessionRegistry& sessions,
                        proto::StatusResponse* status) {
+  AddLossAdvice(status);
   for (proto::ServerStatus& shown : *status->mutable_servers()) {
     const ServerInfo* server = servers.Find(ServerId(shown.server()));
     if (server == nullptr || !server->up) continue;

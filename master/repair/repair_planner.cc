@@ -124,7 +124,7 @@ class Planner {
     }
     return Wait("only " + std::to_string(plan_.valid_copies) + " of the " + std::to_string(AnswersNeeded()) +
                     " replicas that must agree to a change is up; waiting for " + who +
-                    " (gone for good: cairn chunk accept-loss)",
+                    " (`cairn loss list` says what to try)",
                 now_ns_ + options_.retry_ns);
   }
 

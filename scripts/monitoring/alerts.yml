@@ -24,7 +24,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Chunks wait for servers that hold their data
-          description: "{{ $value }} chunks are damaged. `cairn fsck` names the files, `cairn chunk explain` the servers."
+          description: "{{ $value }} chunks are damaged. `cairn loss list` names the files, and what to try in which order."
 
       - alert: CairnServerDown
         expr: cairn_master_server_up == 0 and on (instance, server) cairn_master_server_in_service == 1

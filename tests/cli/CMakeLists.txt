@@ -5,6 +5,7 @@ cairn_test(cli_process_test SOURCES process_test.cc transaction_script_test.cc D
 cairn_add_test(input_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/input_test.py $<TARGET_FILE:cairn> TIMEOUT 400 LABELS cluster)
 cairn_python_test(cli_names_test names_test.py ARGS $<TARGET_FILE:cairn> TIMEOUT 900 LABELS cluster fuse)
 cairn_pytest(cli_ports_test test_ports.py LABELS cluster)
+cairn_pytest(cli_loss_advice_test test_loss_advice.py LABELS cluster)
 cairn_pytest(cli_local_mount_test test_local_mount.py LABELS cluster fuse)
 cairn_pytest(cli_ordinary_user_test test_ordinary_user.py LABELS cluster fuse)
 cairn_pytest(cli_empty_values_test test_empty_values.py LABELS cluster fuse)
