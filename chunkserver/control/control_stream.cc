@@ -109,7 +109,8 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
                  .backoff_max_ms = options_.backoff_max_ms,
                  .pause_after_loss_ms = options_.backoff_min_ms,
                  .silence_ms = kLeaderSilenceMs,
-                 .prober = identity::ProberOf(options_.keyring)}) {}
+                 .prober = identity::ProberOf(options_.keyring),
+                 .further_addresses = identity::NewMastersOf(options_.keyring)}) {}
 
   void Start() {
     restores_.Set(restores_.Get());  // for disks that are new

@@ -38,6 +38,12 @@ Status RunJoin(Context& context, const std::vector<std::string>& words) {
   if (!context.master.empty()) {
     CAIRN_ASSIGN_OR_RETURN(options.masters, ParseMasters(context.master));
   }
+  options.on_moved = [&context] {
+    *context.err
+        << "cairn: warning: the cluster has moved, and the identity here is still valid: it keeps its "
+           "name and volumes, and gets the new addresses. The token was not used"
+        << std::endl;
+  };
   const auto joined = identity::Join(token, options);
   if (!joined.ok() && Interrupted())
     return {StatusCode::kInterrupted, "interrupted; repeat the command to finish"};

@@ -92,6 +92,7 @@ class FrameConnector final : public MasterConnector {
   explicit FrameConnector(std::shared_ptr<identity::Keyring> keyring) : keyring_(std::move(keyring)) {}
 
   discovery::Prober prober() const override { return identity::ProberOf(keyring_); }
+  std::function<std::vector<std::string>()> further_addresses() const override { return identity::NewMastersOf(keyring_); }
   const identity::Keyring* keyring() const override { return keyring_.get(); }
   Result<std::unique_ptr<MasterStream>> Open(const std::string& address, int64_t timeout_ms,
                                              const std::function<bool()>& give_up) override {

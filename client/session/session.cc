@@ -51,7 +51,8 @@ Session::Session(SessionOptions options, MasterConnector* connector, SessionObse
                .backoff_min_ms = options_.backoff_min_ms,
                .backoff_max_ms = options_.backoff_max_ms,
                .prober = connector->prober(),
-               .check_ms = options_.standby_check_ms}),
+               .check_ms = options_.standby_check_ms,
+               .further_addresses = connector->further_addresses()}),
       term_(options_.rules) {}
 
 Session::~Session() { Stop(false); }

@@ -44,6 +44,8 @@ class MasterConnector {
                                                      const std::function<bool()>& give_up) = 0;
   // Null: these masters cannot be probed.
   virtual discovery::Prober prober() const { return nullptr; }
+  // As discovery::FinderOptions::further_addresses.
+  virtual std::function<std::vector<std::string>()> further_addresses() const { return nullptr; }
   virtual const identity::Keyring* keyring() const { return nullptr; }
 };
 

@@ -75,7 +75,16 @@ void LeaderFinder::Stop() {
   changed_.NotifyAll();
 }
 
+void LeaderFinder::LearnFurtherAddresses() {
+  if (!options_.further_addresses || Now() < further_due_ns_) return;
+  if (std::exchange(further_due_ns_, Now() + kNanosPerSecond) == 0) return;
+  const std::vector<std::string> addresses = options_.further_addresses();
+  MutexLock lock(mu_);
+  for (const std::string& address : addresses) Learn(address);
+}
+
 Result<std::string> LeaderFinder::Next() {
+  LearnFurtherAddresses();
   MutexLock lock(mu_);
   const int64_t report_ns = Now() + kReportNanos;
   while (!stopped_) {
@@ -174,6 +183,7 @@ void LeaderFinder::Ended(Outcome outcome) {
   const Attempt ended = std::exchange(attempt_, {});
   Master& master = *ended.master;
   if (outcome == Outcome::kServed) {
+    further_due_ns_ = 0;
     master.backoff_ms = 0;
     master.retry_ns =
         options_.pause_after_loss_ms == 0 ? 0 : Now() + options_.pause_after_loss_ms * kNanosPerMilli;

@@ -29,6 +29,8 @@
 
 namespace cairn::discovery {
 
+using AddressSource = std::function<std::vector<std::string>()>;
+
 struct FinderOptions {
   std::vector<std::string> addresses;  // as configured; never forgotten
   std::string cluster_id;              // empty: not known yet
@@ -39,6 +41,8 @@ struct FinderOptions {
   int64_t silence_ms = 1'000;       // the owner must hear from a healthy leader more often than this
   Prober prober = ProbeMaster;      // null: never probe
   int64_t check_ms = 0;             // how often standbys are probed while the leader serves; 0: never
+  // Addresses that became known in another way. Asked every second while no master serves, without a lock.
+  AddressSource further_addresses;
 };
 
 class LeaderFinder {
@@ -100,6 +104,7 @@ class LeaderFinder {
     bool superseded = false;
   };
 
+  void LearnFurtherAddresses() CAIRN_EXCLUDES(mu_);
   void Learn(const std::string& address) CAIRN_REQUIRES(mu_);
   void StartProbers() CAIRN_REQUIRES(mu_);
   Master* Candidate() CAIRN_REQUIRES(mu_);
@@ -117,6 +122,7 @@ class LeaderFinder {
   std::atomic<int64_t> heard_ns_{0};
   std::atomic<int64_t> extra_silence_ms_{0};
   std::atomic<bool> stopped_{false};  // changes under mu_
+  int64_t further_due_ns_ = 0;        // of the thread that calls Next; 0: the search has just begun
 
   mutable Mutex mu_;
   CondVar changed_;

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <filesystem>
@@ -88,6 +89,10 @@ class Joiner {
     }
     CAIRN_RETURN_IF_ERROR(ClaimDirectory());
     CAIRN_RETURN_IF_ERROR(PrepareKey());
+    if (moved_) {
+      options_.on_moved();
+      return LoadIdentity(identity_.directory);
+    }
     const auto reply = Ask();
     if (reply.code() == StatusCode::kAccessDenied) {
       unlink(PendingKey().c_str());
@@ -149,12 +154,23 @@ class Joiner {
     return {token_.masters().begin(), token_.masters().end()};
   }
 
-  // Programs may depend on an identity that the cluster still accepts.
-  Status CheckObsolete(const Identity& present) const {
+  // Programs may depend on an identity that the cluster still accepts. Sets moved_ if it only lacks the
+  // address.
+  Status CheckObsolete(const Identity& present) {
     const auto held = HeldIdentity::FromDisk(present);
-    if (!held.ok() ||
-        !AskAnyMaster(Masters(), (*held)->context, (*held)->RenewalRequest(), options_.give_up).ok())
-      return Status::Ok();
+    if (!held.ok()) return Status::Ok();
+    const auto ask = [&](const std::vector<std::string>& masters) {
+      return AskAnyMaster(masters, (*held)->context, (*held)->RenewalRequest(), options_.give_up);
+    };
+    const auto answer = ask(Masters());
+    if (!answer.ok()) return Status::Ok();
+    if (options_.on_moved && std::ranges::count(present.masters, answer->address) == 0 &&
+        !ask(present.masters).ok() && !(options_.give_up && options_.give_up())) {
+      std::vector<std::string> masters{answer->address};
+      AddMasters({answer->reply.masters().begin(), answer->reply.masters().end()}, &masters);
+      moved_ = true;
+      return StoreMasters(present.directory, masters).status();
+    }
     return {StatusCode::kAlreadyExists,
             present.directory + " holds the valid identity " + present.name +
                 "; add volumes to it with `cairn volume grant`, name another directory with --identity, or "
@@ -174,7 +190,7 @@ class Joiner {
     CAIRN_ASSIGN_OR_RETURN(identity_.own.key, std::move(key));
     if (present.ok() && !for_master() && present->own.key != identity_.own.key)
       CAIRN_RETURN_IF_ERROR(CheckObsolete(*present));
-    return WritePrivateFile(PendingKey(), identity_.own.key, owner_);
+    return moved_ ? Status::Ok() : WritePrivateFile(PendingKey(), identity_.own.key, owner_);
   }
 
   Result<proto::JoinReply> Ask() {
@@ -224,6 +240,7 @@ class Joiner {
   std::optional<FileOwner> owner_;
   std::vector<std::string> made_;  // directories, innermost first
   UniqueFd lock_;
+  bool moved_ = false;
 };
 
 }  // namespace

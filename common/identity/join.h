@@ -22,6 +22,8 @@ struct JoinOptions {
   std::string directory;             // absolute; empty: the usual place for the caller and the role
   std::vector<std::string> masters;  // empty: those in the token
   std::function<bool()> give_up;
+  // If set, a valid identity whose masters no longer answer is kept and gets the token's, and this is called.
+  std::function<void()> on_moved;
 };
 
 // For the role master, the directory gets only cluster-key and its mark, and there is no certificate.

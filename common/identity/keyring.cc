@@ -134,6 +134,23 @@ class ProcessKeyring final : public Keyring {
     if (mode != Mode::kOpen) StartUpkeep();
   }
 
+  std::vector<std::string> NewMasters() override {
+    const Held present = held();
+    if (!present || present->local()) return {};
+    WantRescan();
+    std::vector<std::string> masters;
+    for (const Identity& identity : stored()) {
+      if (identity.directory == present->identity.directory &&
+          identity.facts.principal.cluster == present->principal().cluster)
+        masters = identity.masters;
+    }
+    const auto known = [&](const std::string& address) {
+      return std::ranges::count(present->identity.masters, address) != 0;
+    };
+    std::erase_if(masters, known);
+    return masters;
+  }
+
   void Refused() override { refused_ = true; }
   Mode mode() const override { return shut_out_ ? Mode::kEnforced : mode_.load(); }
   int64_t enforced_since_ns() const override { return enforced_since_ns_; }
@@ -442,6 +459,11 @@ Result<std::shared_ptr<Keyring>> Keyring::Open(KeyringOptions options) {
 
 discovery::Prober ProberOf(const std::shared_ptr<Keyring>& keyring) {
   return keyring ? discovery::Prober(std::bind_front(&Keyring::Probe, keyring)) : discovery::ProbeMaster;
+}
+
+std::function<std::vector<std::string>()> NewMastersOf(const std::shared_ptr<Keyring>& keyring) {
+  if (!keyring) return nullptr;
+  return [keyring] { return keyring->NewMasters(); };
 }
 
 void EndIfPlaintextIsOver(const Keyring& keyring, net::MessageSocket& socket) {

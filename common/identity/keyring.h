@@ -66,6 +66,10 @@ class Keyring : public net::LinkSecurity {
   // open, a thread looks for an identity and renews it. Never blocks.
   virtual void Told(const std::string& address, security::Mode mode, bool over_tls) = 0;
 
+  // The masters that another process has stored in the identity since it was taken into use, as after a move
+  // of the cluster. Once a master has answered it does not wait for the disk, and a later call has the news.
+  virtual std::vector<std::string> NewMasters() = 0;
+
   // Clock::NowNanos when this process saw the mode rise to enforced; 0 if it never knew a lower one.
   virtual int64_t enforced_since_ns() const = 0;
   virtual std::optional<IdentityFacts> facts() const = 0;
@@ -75,6 +79,8 @@ class Keyring : public net::LinkSecurity {
 
 // Probes in plaintext if `keyring` is null.
 discovery::Prober ProberOf(const std::shared_ptr<Keyring>& keyring);
+// Keyring::NewMasters, for a LeaderFinder. Null if `keyring` is.
+std::function<std::vector<std::string>()> NewMastersOf(const std::shared_ptr<Keyring>& keyring);
 // For the reader of a master's socket, before each Read. Ends a plaintext stream once there is an identity,
 // so that its owner reconnects over TLS. While the cluster switches, it waits a little for either that or
 // input.

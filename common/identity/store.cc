@@ -14,12 +14,14 @@
 #include "common/identity/token.h"
 #include "common/input_text.h"
 #include "common/net/address.h"
+#include "common/net/unique_fd.h"
 #include "common/replace_file.h"
 
 namespace cairn::identity {
 namespace {
 
 constexpr size_t kMaxIdentitiesInPlace = 256;
+constexpr size_t kMaxDetailsBytes = 64 << 10;
 
 std::string Variable(const char* name) {
   const char* value = secure_getenv(name);
@@ -194,6 +196,33 @@ Status SaveIdentity(const Identity& identity, std::optional<FileOwner> owner) {
   CAIRN_RETURN_IF_ERROR(WritePrivateFile(identity.directory + "/ca.pem", identity.authority, owner));
   CAIRN_RETURN_IF_ERROR(WritePrivateFile(identity.directory + "/key.pem", identity.own.key, owner));
   return SaveCertificate(identity, owner);
+}
+
+Result<bool> StoreMasters(const std::string& directory, const std::vector<std::string>& masters) {
+  const std::string path = directory + "/identity.json";
+  const UniqueFd file(open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  struct stat found{};
+  if (!file || fstat(file.fd(), &found) != 0) return ErrnoStatus(errno, "read " + path);
+  std::string text(kMaxDetailsBytes, '\0');
+  const ssize_t length = read(file.fd(), text.data(), text.size());
+  if (length < 0) return ErrnoStatus(errno, "read " + path);
+  text.resize(static_cast<size_t>(length));
+  text = DecodeText(text);
+  Identity present;
+  CAIRN_RETURN_IF_ERROR(ParseDetails(text, &present).WithContext(directory));
+  std::vector<std::string> merged;
+  AddMasters(masters, &merged);
+  const auto known = [&](const std::string& address) {
+    return std::ranges::count(present.masters, address) != 0;
+  };
+  if (std::ranges::all_of(merged, known)) return false;
+  AddMasters(present.masters, &merged);
+  auto details = nlohmann::json::parse(text);
+  details["masters"] = merged;
+  const auto owner =
+      found.st_uid == geteuid() ? std::nullopt : std::optional(FileOwner{found.st_uid, found.st_gid});
+  CAIRN_RETURN_IF_ERROR(WritePrivateFile(path, details.dump(2) + "\n", owner));
+  return true;
 }
 
 Status SaveRenewal(const Identity& identity) {

@@ -62,6 +62,9 @@ void AddMasters(const std::vector<std::string>& addresses, std::vector<std::stri
 // Atomic, durable, and readable only by `owner`, or else the caller.
 Status WritePrivateFile(const std::string& path, const std::string& content, std::optional<FileOwner> owner);
 Status SaveIdentity(const Identity& identity, std::optional<FileOwner> owner);
+// Puts `masters` first among the addresses in identity.json, unless all are there, and returns whether it
+// did. Follows no link, so root may call it for a daemon's directory. Running programs notice by themselves.
+Result<bool> StoreMasters(const std::string& directory, const std::vector<std::string>& masters);
 // Keeps the files' owner. Does nothing if the directory holds another key by now.
 Status SaveRenewal(const Identity& identity);
 
