@@ -9,7 +9,8 @@ cairn_cold_code(cairn_cli_local)
 
 # `cairn machine`.
 cairn_library(cairn_cli_machine
-  SOURCES machine/changes.cc machine/checks.cc machine/cluster_link.cc machine/config_edits.cc machine/credentials.cc machine/disks.cc
+  SOURCES machine/address.cc machine/address_relay.cc
+          machine/changes.cc machine/checks.cc machine/cluster_link.cc machine/config_edits.cc machine/credentials.cc machine/disks.cc
           machine/master_plan.cc machine/master_role.cc machine/mounts.cc machine/network.cc machine/services.cc machine/set_up.cc
           machine/sync.cc machine/system.cc machine/commands.cc machine/registry_commands.cc
   DEPS cairn_cli_local OpenSSL::Crypto nlohmann_json::nlohmann_json)

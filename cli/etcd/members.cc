@@ -174,6 +174,31 @@ Status Etcdctl::Add(const EtcdMembership& members, const EtcdPeer& added) const 
       .status();
 }
 
+Status Etcdctl::SetPeerUrl(const std::vector<std::string>& client_urls, const std::string& name,
+                           const std::string& peer_url) const {
+  std::string last = "no member is known";
+  for (const std::string& url : client_urls) {
+    const Status current = Probe(url).status();
+    const Result<EtcdMembership> members = current.ok() ? ListAt(url, "") : current;
+    if (!members.ok()) {
+      last = url + ": " + members.status().message();
+      continue;
+    }
+    const auto own = std::ranges::find(*members, name, &EtcdPeer::name);
+    if (own == members->end())
+      return {StatusCode::kNotFound, fmt::format("etcd at {} has no member {}", url, name)};
+    if (own->peer_url == peer_url) return Status::Ok();
+    if (const EtcdPeer* other = FindEtcdPeer(*members, peer_url)) {
+      return {StatusCode::kAlreadyExists,
+              fmt::format("etcd's member {} still has the address {}; move it first", other->name, peer_url)};
+    }
+    const auto updated =
+        Run(url, {"member", "update", fmt::format("{:x}", own->id), "--peer-urls=" + peer_url});
+    return updated.ok() ? Status::Ok() : Status(StatusCode::kUnavailable, updated.status().message());
+  }
+  return {StatusCode::kUnavailable, last};
+}
+
 Status Etcdctl::Promote(const EtcdMembership& members, uint64_t id) const {
   CAIRN_ASSIGN_OR_RETURN(const EtcdPeer other, HealthyEtcdPeer(members, id));
   return Run(other.client_url, {"member", "promote", fmt::format("{:x}", id)}).status();

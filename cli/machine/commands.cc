@@ -12,6 +12,7 @@
 #include "cli/admin/security_text.h"
 #include "cli/core/config.h"
 #include "cli/core/flag_units.h"
+#include "cli/machine/address.h"
 #include "cli/machine/checks.h"
 #include "cli/machine/config_edits.h"
 #include "cli/machine/credentials.h"
@@ -137,6 +138,19 @@ class MachineCommand {
     text_ = name.empty() ? "This machine is not set up by `cairn machine`.\n"
                          : name + " has left the cluster. Its data stays on its disks.\n";
     return LeaveCluster(changes_, flags_.force);
+  }
+
+  Status Move() {
+    CAIRN_RETURN_IF_ERROR(NormalizeMachineFlags(flags_.plan));
+    MachineMove move{.host = flags_.plan.host};
+    if (!context_.master.empty()) {
+      CAIRN_ASSIGN_OR_RETURN(move.masters, ParseMasters(context_.master));
+    }
+    CAIRN_RETURN_IF_ERROR(OpenAsRoot());
+    CAIRN_RETURN_IF_ERROR(MoveMachine(changes_, move));
+    result_["address"] = changes_.state().host();
+    text_ = fmt::format("{} is at {}.\n", changes_.state().name(), changes_.state().host());
+    return Status::Ok();
   }
 
   Status Sync() {
@@ -281,7 +295,7 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
     command->add_flag("--dry-run", flags->dry_run, "Check and show the steps, but change nothing");
     command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, flags, run, sets_up] {
-      MachineCommand running(context, *flags, sets_up);
+      MachineCommand running(context, *flags, sets_up || run == &MachineCommand::Move);
       running.Report((running.*run)());
     });
     return command;
@@ -296,6 +310,13 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
   add("leave", &MachineCommand::Leave, "Take this machine out of its cluster, and keep its data")
       ->add_flag("--force", flags->force,
                  "Also with replicas on it, without an answer of the cluster, or as its only master");
+  add("move", &MachineCommand::Move,
+      "Follow a change of this machine's address; if all masters have moved, list them with --master")
+      ->add_option(
+          "--address", flags->plan.host,
+          "Its new name or IP address (default: the recorded one if it still has that, or by its routes)")
+      ->type_name("HOST")
+      ->check(NeedsValue);
   add("sync", &MachineCommand::Sync, "Follow the cluster's changes now, as a timer does");
 }
 

@@ -40,12 +40,6 @@ constexpr std::array<std::pair<EtcdPhase, const char*>, 4> kEtcdPhaseMarks{
      {EtcdPhase::kFounding, "etcd-founding"},
      {EtcdPhase::kJoining, "etcd-joining"}}};
 
-EtcdTlsFiles MachineEtcdFiles() {
-  return {.authority = "/etc/cairn/etcd-ca.pem",
-          .certificate = "/etc/cairn/etcd.pem",
-          .key = "/etc/cairn/etcd.key"};
-}
-
 EtcdPhase EtcdPhaseOf(MachineChanges& changes) {
   for (const auto& [phase, mark] : kEtcdPhaseMarks) {
     if (changes.Pending(mark)) return phase;
@@ -374,6 +368,12 @@ class MasterRole {
 };
 
 }  // namespace
+
+EtcdTlsFiles MachineEtcdFiles() {
+  return {.authority = "/etc/cairn/etcd-ca.pem",
+          .certificate = "/etc/cairn/etcd.pem",
+          .key = "/etc/cairn/etcd.key"};
+}
 
 Status CheckEtcdPrograms() {
   CAIRN_RETURN_IF_ERROR(CheckEtcdVersion("etcd"));

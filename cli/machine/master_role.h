@@ -5,10 +5,12 @@
 
 #include <string>
 
+#include "cli/etcd/certificates.h"
 #include "cli/machine/changes.h"
 
 namespace cairn::cli {
 
+EtcdTlsFiles MachineEtcdFiles();
 // Whether etcd and etcdctl are installed, in a version that works.
 Status CheckEtcdPrograms();
 // Needs no master, so a cluster that was off past the certificates' end starts again.

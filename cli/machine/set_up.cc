@@ -322,8 +322,10 @@ class MachineSetUp {
           "this machine has joined a cluster; to add a disk or repair it, run `cairn machine join` without a "
           "token; to found another cluster, run `cairn machine leave` first");
     } else if (is_enrolled() && (plan_.name != state_.name() || plan_.host != state_.host())) {
-      checks_.Refuse(fmt::format("this machine is {} at {}; to change that, run `cairn machine leave` first",
-                                 state_.name(), state_.host()));
+      checks_.Refuse(
+          fmt::format("this machine is {} at {}; for another address, run `cairn machine move`; for "
+                      "another name, run `cairn machine leave` first",
+                      state_.name(), state_.host()));
     }
     checks_.OfThisMachine();
     if (!plan_.adopt) checks_.OfDiskOwners(state_.cluster_id());

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cli/machine/address.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/config_edits.h"
 #include "cli/machine/credentials.h"
@@ -74,6 +75,7 @@ Result<std::string> FollowView(MachineChanges& changes, const proto::MachineView
   if (changes.Pending(kJoinMark) && !leaving)
     return Status(StatusCode::kFailedPrecondition,
                   "this machine's set-up is unfinished; repeat `cairn machine init` or `join`");
+  if (!leaving) CAIRN_RETURN_IF_ERROR(CheckNoMoveIsPending(changes));
   if (!view.master_addresses().empty()) *changes.state().mutable_master_addresses() = view.master_addresses();
   // A mistake in one of these files must not hold up failover.
   const Status written = WriteMasterAddresses(changes);
@@ -140,6 +142,7 @@ Result<proto::MachineView> AskClusterPatiently(MachineChanges& changes, const pr
 Status WriteMasterAddresses(MachineChanges& changes) {
   const proto::MachineState& state = changes.state();
   const std::vector<std::string> masters(state.master_addresses().begin(), state.master_addresses().end());
+  CAIRN_RETURN_IF_ERROR(TellIdentitiesOfMasters(changes));
   CAIRN_RETURN_IF_ERROR(
       changes.Configure(kClientConf, {{"master", fmt::to_string(fmt::join(masters, ","))}}).status());
   CAIRN_RETURN_IF_ERROR(WriteMastersToFstab(changes));

@@ -62,9 +62,11 @@ Status CheckSameMachine(const proto::MachineRecord& known, const proto::MachineR
   }
   if (known.name() == request.name() && (known.host() == request.host() || !IsServerMachine(known)))
     return Status::Ok();
-  return {StatusCode::kFailedPrecondition,
-          fmt::format("this machine has joined as {} at {}: to change that, run `cairn machine leave` first",
-                      known.name(), known.host())};
+  return {
+      StatusCode::kFailedPrecondition,
+      fmt::format("this machine has joined as {} at {}: for another address, run `cairn machine move`; for "
+                  "another name, run `cairn machine leave` first",
+                  known.name(), known.host())};
 }
 
 // With the changes of `cairn volume grant`.
@@ -337,6 +339,30 @@ Result<MachineEnrolment::Plan> MachineEnrolment::Enrol(const proto::MachineReque
   deps_.machines.NoteSeen(machine.id());
   machine = deps_.machines.all().at(machine.id());
   return plan;
+}
+
+Status MachineEnrolment::ChangeAddress(proto::MachineRecord machine, const proto::MachineRequest& request) {
+  CAIRN_RETURN_IF_ERROR(identity::CheckMachineHost(request.host()));
+  if (!IsMemberMachine(machine))
+    return {
+        StatusCode::kFailedPrecondition,
+        "machine " + machine.name() + " was removed: run `cairn machine leave`, then join with a new token"};
+  const std::string former = machine.host();
+  if (former == request.host()) return Status::Ok();
+  machine.set_host(request.host());
+  for (const auto& [id, other] : deps_.machines.all()) {
+    if (MachineClash(machine, other) != "address") continue;
+    return {StatusCode::kAlreadyExists,
+            fmt::format("machine {0} has the address {1} on record: first run `cairn machine move` there, or "
+                        "`cairn machine remove {0}` if it is gone",
+                        other.name(), other.host())};
+  }
+  if (request.action() == proto::MachineRequest::PREVIEW_ADDRESS) return Status::Ok();
+  deps_.machines.Save(machine);
+  deps_.events.Add(Severity::kInfo, "machine.moved",
+                   fmt::format("machine {} moved from {} to {}", machine.name(), former, machine.host()),
+                   {.by = machine.name()});
+  return Status::Ok();
 }
 
 void MachineEnrolment::NoteJoined(const proto::IdentityRecord& joined) {

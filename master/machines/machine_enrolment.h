@@ -38,6 +38,8 @@ class MachineEnrolment {
   // ENROL or PREVIEW. A refusal changes nothing.
   Result<Plan> Enrol(const proto::MachineRequest& request, const proto::MasterGroupStatus& group,
                      MachineWarnings* warnings);
+  // CHANGE_ADDRESS or PREVIEW_ADDRESS.
+  Status ChangeAddress(proto::MachineRecord machine, const proto::MachineRequest& request);
   // Call in the round in which a join token was redeemed.
   void NoteJoined(const proto::IdentityRecord& joined);
 

@@ -90,6 +90,9 @@ Status MachineRequests::Act(const proto::MachineRecord& self, const proto::Machi
       deps_.removal.AddAdvice(self, warnings);
       if (request.action() == Request::LEAVE) deps_.removal.Begin(self.id(), group, self.name());
       return Status::Ok();
+    case Request::PREVIEW_ADDRESS:
+    case Request::CHANGE_ADDRESS:
+      return deps_.enrolment.ChangeAddress(self, request);
     case Request::FOUND_ETCD:
     case Request::FINISH_REMOVAL:
       if (!self.roles().master() || !IsMemberMachine(self))

@@ -30,7 +30,8 @@ class HostileMachines {
     const Request request = Compose();
     const bool stranger = parts().machines.Find(identity::MachineId(request.secret())) == nullptr &&
                           !tokens_.contains(request.token_secret());
-    const bool preview = request.action() == Request::PREVIEW || request.action() == Request::PREVIEW_LEAVE;
+    const bool preview = request.action() == Request::PREVIEW || request.action() == Request::PREVIEW_LEAVE ||
+                         request.action() == Request::PREVIEW_ADDRESS;
     const std::string before = CheckedRegistry();
     const auto view = parts().machine_requests.Answer(request, group_);
     if (view.ok()) composer_.Learn(*view);

@@ -37,8 +37,16 @@ class Port:
         run("ip", "link", "set", self.link, "master", self.fleet.bridge, "up")
         return self.namespace
 
+    def renumber(self, address):
+        """To another IPv4 address, at once if the machine runs."""
+        self.address = self.host = address
+        if self.link:
+            run("nsenter", f"--net={self.namespace}", "sh", "-ec",
+                f"ip -4 address flush dev eth0; ip address add {address}/24 dev eth0")
+
     def unplug(self):
         run("ip", "link", "delete", self.link)
+        self.link = None
         run("umount", "--lazy", self.namespace)
 
 
