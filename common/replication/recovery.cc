@@ -117,7 +117,10 @@ bool Reconfiguration::LaterOnesSpeak() const {
   const auto later = std::count_if(members_.begin(), members_.end(), [&](const Member& member) {
     const Stamp has = member.info.accepted;
     if (member.info.amnesic && !all_answered) return false;
-    return member.fence == Ask::kAnswered && has > OnRecord() && has.epoch > input_.old.epoch && !DecidedAgainst(has);
+    // A client may have brought back a lease that it got after the move. The record then has that epoch, with the members of before.
+    const bool leased_on_seal = all_answered && member.outside && input_.sealed != Stamp{} && input_.old.base == input_.sealed;
+    const Epoch last_known = leased_on_seal ? input_.sealed.epoch : input_.old.epoch;
+    return member.fence == Ask::kAnswered && has > OnRecord() && has.epoch > last_known && !DecidedAgainst(has);
   });
   return !input_.outside.empty() && later >= static_cast<std::ptrdiff_t>(ReadQuorum(input_.old));
 }

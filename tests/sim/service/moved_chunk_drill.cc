@@ -101,9 +101,11 @@ class MovedChunkDrill {
       CAIRN_RETURN_IF_ERROR(app.client.Write(handle, 0, bytes_).status());
       return app.client.Close(handle);
     });
-    // Or it would send the write again.
-    cluster_.clients.back()->Crash();
-    cluster_.clients.back()->Boot();
+    // Otherwise it brings its lease back, and may send the write again.
+    if (world_.Chance(600)) {
+      cluster_.clients.back()->Crash();
+      cluster_.clients.back()->Boot();
+    }
     last.Crash();
     Reboot(forgetful);
     restorer_.Restore();
