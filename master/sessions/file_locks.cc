@@ -282,7 +282,13 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
     } else {
       kept = table_.Covers(lock);
     }
-    if (!kept && deps_.options.rules.Hold(ServiceRule::kLostLockIsTold)) *reply->add_lost_locks() = claim;
+    if (kept || !deps_.options.rules.Hold(ServiceRule::kLostLockIsTold)) continue;
+    *reply->add_lost_locks() = claim;
+    // The client forgets all of it, so nobody would give back the rest of a lock that was revoked in part.
+    // One that is whole but shared is a downgrade whose answer was lost, and stays.
+    Lock shared = lock;
+    shared.type = LockType::kShared;
+    if (!table_.Covers(shared)) Release(lock);
   }
 }
 

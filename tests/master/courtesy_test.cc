@@ -484,6 +484,19 @@ TEST_P(CourtesyLocksTest, ExactlyTheLockThatAnotherClientHeldMeanwhileIsLost) {
   EXPECT_FALSE(h_.core().parts().contests.Contested({.inode = InodeId(inode)}, 0)) << "the records are swept";
 }
 
+TEST_F(CourtesyTest, NothingStaysOfALockThatWasRevokedInPart) {
+  const uint64_t inode = NewFile("f");
+  HoldLock(inode, proto::LOCK_SHARED, 10);
+  a_.hello.mutable_locks(0)->set_end(20);
+  ReturnDelegation();
+  ASSERT_EQ(LockAndUnlockAtB(inode, proto::LOCK_EXCLUSIVE, 10), StatusCode::kWouldBlock);  // no delegation
+  ASSERT_EQ(CodeOf(a_->Call(LockRequest(inode, proto::LOCK_EXCLUSIVE, 20))), StatusCode::kOk);  // unheard
+  Lapse(a_);
+  ASSERT_EQ(LockAndUnlockAtB(inode, proto::LOCK_SHARED, 20), StatusCode::kOk);
+  ASSERT_THAT(Connect(a_).lost_locks(), SizeIs(1));
+  EXPECT_EQ(LockAndUnlockAtB(inode, proto::LOCK_EXCLUSIVE, 10), StatusCode::kOk);
+}
+
 TEST_F(CourtesyTest, ABrokenLockIsNotReclaimedUntilItIsTakenAgain) {
   const uint64_t inode = NewFile("f");
   HoldLock(inode, proto::LOCK_EXCLUSIVE, 10);
