@@ -126,11 +126,12 @@ class MachineMover {
                 "their new addresses with --master"};
   }
 
-  // In the registry's order if it has answered, since sync restarts a master whose endpoints differ from
-  // that.
+  // A leader may still answer, with the old addresses, for a moment after all have changed.
+  bool TrustsGivenMasters() const { return !view_ || std::ssize(given_) >= view_->masters_size(); }
+
   std::vector<std::string> MasterHosts() const {
     std::vector<std::string> hosts;
-    if (view_) {
+    if (!TrustsGivenMasters()) {
       for (const proto::MachineRecord& machine : view_->masters()) {
         if (machine.state() == proto::MachineRecord::MEMBER)
           hosts.push_back(machine.id() == view_->self().id() ? host_ : machine.host());
@@ -181,7 +182,7 @@ class MachineMover {
     while (true) {
       Status updated = etcdctl.SetPeerUrl(urls, *name, peer_url);
       if (updated.code() != StatusCode::kUnavailable) return updated;
-      if (!relay && !view_) {
+      if (!relay && TrustsGivenMasters()) {
         CAIRN_ASSIGN_OR_RETURN(relay, RelayToPeers());
       }
       const Status paused = changes_.Pause("a majority of etcd's members; run this on the other masters too");
