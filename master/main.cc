@@ -29,6 +29,7 @@
 #include "common/wrong_owner.h"
 #include "master/access/cluster_key.h"
 #include "master/etcd/etcd_client.h"
+#include "master/recovery/store_survey.h"
 #include "master/replication/admission.h"
 #include "master/restore.h"
 #include "master/seed/cluster_marks.h"
@@ -60,6 +61,7 @@ struct Flags {
   bool accept_rollback = false;
   cairn::master::RollbackOptions rollback;
   bool show_position = false;
+  cairn::master::SurveyOptions survey;
   bool leave_etcd = false;
   bool recover_etcd = false;
   bool accept_copied_tails = false;
@@ -218,6 +220,9 @@ void AddGroupFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
     return app->add_flag(name, chosen, help)->excludes("--restore", "--accept-rollback")->configurable(false);
   };
   command("--show-position", flags->show_position, "Print how much of the log this data directory holds, then exit");
+  app->add_option("--show-store", flags->survey.path, "Print as JSON how far this store or backup reaches, or each one in this directory, then exit")
+      ->configurable(false);
+  app->add_flag("--verify-store", flags->survey.verify, "Also read all its tables")->needs("--show-store")->configurable(false);
   command("--leave-etcd", flags->leave_etcd, "With all masters stopped: close the log and make this a single master's directory, then exit")
       ->needs("--etcd")
       ->excludes("--show-position");
@@ -355,7 +360,8 @@ Status Validate(Flags& flags) {
   if (const Status ca = ReadOperatorCa(flags); !ca.ok()) return {StatusCode::kInvalidArgument, "--ca-cert and --ca-key: " + ca.message()};
   const auto& group = flags.server.group;
   if (group.enabled()) CAIRN_RETURN_IF_ERROR(cairn::master::CheckEtcdOptions(group.etcd));
-  if (!flags.restore.empty() || !flags.show_copies.empty() || flags.accept_rollback || flags.offline()) return Status::Ok();
+  if (!flags.restore.empty() || !flags.show_copies.empty() || !flags.survey.path.empty() || flags.accept_rollback || flags.offline())
+    return Status::Ok();
   if (group.enabled()) {
     const auto address = cairn::net::ParseHostPort(cairn::master::AdvertisedAddress(flags.server, 1));
     if (!address.ok()) return address.status().WithContext("--advertise");
@@ -498,6 +504,7 @@ int Run(Flags& flags) {
   if (flags.daemon.background) MakePathsAbsolute(flags);
   PlaceClusterKey(flags);
   if (flags.accept_copied_tails || !flags.show_copies.empty()) return PrintReport(RunBesideMaster(flags));
+  if (!flags.survey.path.empty()) return cairn::master::PrintStoreSurveys(flags.survey, flags.server);
   cairn::CreateFilesPrivately();
   auto readiness = cairn::Readiness::WhileLoading(flags.daemon);
   flags.mounts.Await({flags.data});

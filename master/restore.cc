@@ -172,7 +172,7 @@ Status RestoreBackup(const std::string& backup, const std::string& store_directo
   std::error_code error;
   const bool directory = fs::is_directory(backup, error);
   const bool copy = !directory && CopyFiles::At(backup);
-  if (access((directory ? backup + "/CURRENT" : backup).c_str(), R_OK) != 0 && errno == EACCES) {
+  if (faccessat(AT_FDCWD, (directory ? backup + "/CURRENT" : backup).c_str(), R_OK, AT_EACCESS) != 0 && errno == EACCES) {
     return Status(StatusCode::kAccessDenied, "uid " + std::to_string(geteuid()) + " has no permission to read the backup " + backup +
                                                  ": give it to that user with chown -R, and let them enter the directories above it");
   }

@@ -309,6 +309,10 @@ Result<proto::InspectResponse> AdminClient::InspectMaster(const std::string& add
   return impl_->CallChecked(&proto::MasterService::Stub::Inspect, request, 10'000, {.kind = AdminTarget::kAddress, .address = address});
 }
 
+Result<proto::SurveyResponse> AdminClient::SurveyAt(const std::string& address) {
+  return impl_->CallChecked(&proto::MasterService::Stub::Survey, proto::SurveyRequest(), 10'000, {.kind = AdminTarget::kAddress, .address = address});
+}
+
 Result<proto::InspectResponse> AdminClient::Inspect(const proto::InspectRequest& request) {
   return impl_->CallChecked(&proto::AdminService::Stub::Inspect, request);
 }

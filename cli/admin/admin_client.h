@@ -81,6 +81,7 @@ class AdminClient {
   Result<proto::BackupResponse> BackupAt(const std::string& address, const proto::BackupRequest& request);
   // An empty address means the leader.
   Result<proto::InspectResponse> InspectMaster(const std::string& address, const proto::InspectRequest& request);
+  Result<proto::SurveyResponse> SurveyAt(const std::string& address);
 
  private:
   struct Impl;

@@ -74,7 +74,7 @@ LogAdmission AdmitToLog(const StoreFacts& store, const LogState& state) {
       kRefuse,
       fmt::format("etcd holds another log of this cluster, which may lack changes that this store has; to "
                   "give them up and join, stop this master and move DATA/meta aside, to DATA/meta.old; to "
-                  "keep them, or {} on this one (docs/operations/backups.md)",
+                  "keep them, or {} on this one (docs/reference/recovery.md)",
                   kOtherLogAdvice)};
 }
 

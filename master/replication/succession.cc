@@ -87,7 +87,7 @@ Status YieldToWitnesses(const LogClient& client, const LogState& state, const ch
   return {
       StatusCode::kFailedPrecondition,
       fmt::format("the last changes of {} may be only in the masters' tails, and that of {} {}: {}; if all "
-                  "say this, {}see \"No tail is left\" in docs/operations/backups.md",
+                  "say this, {}see \"No tail is left\" in docs/reference/recovery.md",
                   state.term->leader(), own.empty() ? "this master" : own, doubt,
                   own.empty() ? "run this on another" : fmt::format("start {}", fmt::join(others, " or ")),
                   accept)};
@@ -152,7 +152,7 @@ Result<std::vector<std::string>> ListCopiedTails(LogClient& client, const LogSta
   if (names.empty()) {
     return Status(StatusCode::kFailedPrecondition,
                   "no master reports a copied tail that is intact and recent enough: start all masters and "
-                  "repeat this command, or see \"No tail is left\" in docs/operations/backups.md");
+                  "repeat this command, or see \"No tail is left\" in docs/reference/recovery.md");
   }
   const std::string key = client.keys().Head();
   const KvTxn txn{.compares = {{key, state.head.bytes}}, .puts = {{key, next.SerializeAsString()}}};

@@ -103,7 +103,7 @@ std::string SecurityAfterRestore(const std::string& store_directory, const Secur
   if (record.mode() == proto::SECURITY_OPEN) {
     if (!options.secure && !key.ok()) return {};
     return "this metadata is that of an OPEN cluster, which serves everybody; if security was enabled since, "
-           "see \"Security\" in docs/operations/backups.md before you start the master";
+           "see \"Security\" in docs/reference/recovery.md before you start the master";
   }
   std::string text = fmt::format(
       "security is {}, as it was then: identities revoked since are valid again, and those that joined since "

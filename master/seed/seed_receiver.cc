@@ -92,7 +92,7 @@ Status CheckCopyContains(const MetaReader& copy, const MetaReader& own) {
   if (contained) return Status::Ok();
   return {StatusCode::kFailedPrecondition,
           "it has changes that the running cluster lacks; choose which to keep as under \"etcd is lost\" in "
-          "docs/operations/backups.md"};
+          "docs/reference/recovery.md"};
 }
 
 }  // namespace

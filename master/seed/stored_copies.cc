@@ -1,5 +1,6 @@
 #include "master/seed/stored_copies.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -48,7 +49,8 @@ NextPiece PiecesOf(const CopyFiles& copy, const char* activity, uint64_t* offset
 }
 
 Result<FoundCopy> ExamineCopy(const CopyFiles& copy, const std::string& key) {
-  if (access(copy.path().c_str(), R_OK) != 0) return ErrnoStatus(errno, "read " + copy.path());
+  if (faccessat(AT_FDCWD, copy.path().c_str(), R_OK, AT_EACCESS) != 0)
+    return ErrnoStatus(errno, "read " + copy.path());
   FoundCopy found{copy.path()};
   found.checked = CheckCopy(PiecesOf(copy, "checking", &found.bytes), key);
   const Status& stopped = found.checked.stopped;

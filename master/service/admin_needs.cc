@@ -47,6 +47,7 @@ NeedTable MakeNeedTable() {
       Always<proto::PreviewPolicyRequest>(kToView),
       Always<proto::ServerChunksRequest>(kToView),
       Always<proto::SessionsRequest>(kToView),
+      Always<proto::SurveyRequest>(kToView),
       Always<proto::WhatIfRequest>(kToView),
 
       Always<proto::BreakLocksRequest>(kToOperate),

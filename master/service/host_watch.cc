@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/discovery/own_mount.h"
 #include "common/escape.h"
 #include "common/input_text.h"
 #include "common/net/name_cache.h"
@@ -12,6 +13,14 @@
 #include "master/service/master_context.h"
 
 namespace cairn::master {
+namespace {
+
+std::string ClusterOfMaster(const MasterContext& context) {
+  const auto store = context.store.Borrow();
+  return store == nullptr ? "" : store->cluster().ToString();
+}
+
+}  // namespace
 
 std::string ExpiryFinding(const std::string& what, int64_t left_seconds) {
   constexpr int64_t kDaySeconds = 86'400;
@@ -64,6 +73,13 @@ proto::MasterStatus HostWatch::Look() const {
         fmt::format("the name service does not resolve {}{}; repair it before any program restarts",
                     hosts.front(), hosts.size() == 1 ? "" : fmt::format(" and {} more", hosts.size() - 1))));
   }
+  if (const auto mount = discovery::CairnMountHolding(context_.options.backups.directory);
+      mount && !discovery::IsOfAnotherCluster(*mount, ClusterOfMaster(context_))) {
+    found.add_warnings(EscapeInvalidUtf8(
+        fmt::format("the backups in {} are on this cluster's own mount {}, so they cannot be read when they "
+                    "are needed; set backup-dir to another place",
+                    context_.options.backups.directory, mount->point)));
+  }
   return found;
 }
 
@@ -77,6 +93,8 @@ std::string HostWatch::Inputs() const {
     const auto text = ReadTextFile(path);
     inputs += text.ok() ? *text : text.status().message();
   }
+  if (const auto mount = discovery::CairnMountHolding(context_.options.backups.directory))
+    inputs += mount->point + ClusterOfMaster(context_);
   return inputs;
 }
 

@@ -1,5 +1,6 @@
 // Watches what a master needs from its machine and cannot repair: certificates that an operator provides, the
-// name service, and the links between etcd's members. It has a thread of its own, because it reads files.
+// name service, the place of its backups, and the links between etcd's members. It has a thread of its own,
+// because it reads files.
 //
 // Thread-safety: any thread.
 #pragma once

@@ -5,6 +5,7 @@
 #include "common/log.h"
 #include "common/settings/settings.h"
 #include "master/leader/components.h"
+#include "master/recovery/store_survey.h"
 #include "master/seed/seed_sender.h"
 #include "master/servers/commander.h"
 #include "master/service/generated_services.h"
@@ -92,6 +93,20 @@ class MasterServiceImpl final : public proto::MasterService::Service {
           FlagsInForce(flags, store == nullptr ? proto::ClusterSettings() : StoredSettings(*store->Latest()));
       if (request->with_log()) response->mutable_report()->set_log(RecentLog());
       return Status::Ok();
+    });
+  }
+
+  grpc::Status Survey(grpc::ServerContext* call, const proto::SurveyRequest* request,
+                      proto::SurveyResponse* response) override {
+    return IfAdmitted(call, *request, response, [&] {
+      const auto term = context_.term.Borrow();
+      const bool conflict = term != nullptr && term->history() == HistoryGate::State::kConflict;
+      response->set_serves(leadership_.Probe().leads() && !conflict);
+      return ReadStore([&](DigestingStore& store) {
+        *response->mutable_store() = SurveyOpenStore(store, context_.options.group.store.directory);
+        if (conflict) response->mutable_store()->set_out_of_date(true);
+        return Status::Ok();
+      });
     });
   }
 

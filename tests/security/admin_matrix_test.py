@@ -25,7 +25,7 @@ GRPC_ROWS = {
         Fsck.FSCK_CHECK Fsck.FSCK_PREVIEW Quarantine.QUARANTINE_LIST Quarantine.QUARANTINE_LIST_HELD
         Rebalance.REBALANCE_STATUS Rebalance.REBALANCE_PLAN Security.STATUS Security.LIST_IDENTITIES
         Volumes.LIST Snapshots.LIST Quotas.LIST Trash.TRASH_LIST Security.LIST_S3_KEYS Settings Inspect
-        Security.LIST_PUBLIC Security.LIST_MACHINES Rollbacks""",
+        Security.LIST_PUBLIC Security.LIST_MACHINES Rollbacks Survey""",
     OPERATE: """BreakLocks EvictSession LogLevel SetServer Handover Remove Digest Digest.place
         ChangeServer.SERVER_ACTION_UNSPECIFIED ChangeServer.SERVER_DRAIN ChangeServer.SERVER_UNDRAIN
         ChangeServer.SERVER_MAINTENANCE ChangeServer.SERVER_REMOVE ChangeDisk.DISK_ACTION_UNSPECIFIED
