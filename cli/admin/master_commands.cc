@@ -120,7 +120,7 @@ Status Restore(Context& context, RestoreOptions options) {
     CAIRN_ASSIGN_OR_RETURN(const LocalLayout layout, LocalLayout::Load(LocalDirectory(context)));
     if (layout.replicated()) {
       return {StatusCode::kFailedPrecondition,
-              "this cluster has several masters: give --data, and follow \"With several masters\" in docs/operations/backups.md"};
+              "this cluster has several masters: use `cairn up --recover --from BACKUP`, or give --data and follow \"With several masters\" in docs/reference/recovery.md"};
     }
     if (RunningDaemon(layout.PidFile("master"), BinaryName(PartKind::kMaster)) != 0) {
       return {StatusCode::kBusy, "the master runs; stop the cluster first (`cairn down`)"};

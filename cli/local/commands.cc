@@ -6,6 +6,7 @@
 #include "cli/core/context.h"
 #include "cli/local/masters.h"
 #include "cli/local/mount_exit.h"
+#include "cli/local/recover.h"
 #include "cli/local/up.h"
 
 namespace cairn::cli {
@@ -43,7 +44,15 @@ void RegisterLocalCommands(CLI::App& app, Context& context) {
                "them");
   up->add_option("--console", up_options->console,
                  "Where the master serves the web console: host:port, on (a free port; the default), off (remembered)");
-  up->callback([&context, up_options] { context.Report(RunUp(context, *up_options)); });
+  auto recovery = std::make_shared<LocalRecoveryOptions>();
+  CLI::Option* recover = up->add_flag("--recover", recovery->wanted, "After the loss of etcd or of stores: first go on from the newest metadata left")
+                             ->excludes("--only", "--masters", "--accept-copied-tails");
+  up->add_option("--from", recovery->source, "Recover from this store, backup or copy, even if others are newer")->needs(recover);
+  up->add_flag("--yes", recovery->yes, "Recover without asking")->needs(recover);
+  up->callback([&context, up_options, recovery] {
+    const Status recovered = recovery->wanted ? RecoverLocalCluster(context, *recovery) : Status::Ok();
+    context.Report(recovered.ok() ? RunUp(context, *up_options) : recovered);
+  });
 
   auto down_options = std::make_shared<DownOptions>();
   CLI::App* down = app.add_subcommand("down", "Stop the local cluster; its data stays");

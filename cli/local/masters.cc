@@ -78,9 +78,9 @@ Status PrepareEtcdStart(const LocalLayout& layout) {
   } else if (lost.size() > kLocalEtcdMembers / 2) {
     return {
         StatusCode::kFailedPrecondition,
-        fmt::format("{} have lost their data, so etcd cannot regain its quorum: run `cairn down`, delete {} "
-                    "too, and run `cairn up`, which shows how to recover from a master's store",
-                    fmt::join(lost, " and "), layout.DataDirectory(intact.front()))};
+        fmt::format("{} have lost their data, so etcd cannot regain its quorum: `cairn up --recover` goes on "
+                    "from the newest master's store",
+                    fmt::join(lost, " and "))};
   }
   return Status::Ok();
 }
@@ -96,28 +96,9 @@ std::string ProgramForShell(const std::string& name) {
   return QuotedForShell(folder.ok() ? *folder + "/" + name : name);
 }
 
-std::string MasterCommand(const LocalLayout& layout, const std::string& name) {
-  return ProgramForShell("cairn-master") + " --data " + QuotedForShell(layout.DataDirectory("")) + name;
-}
-
-std::string RecoverEtcdCommand(const LocalLayout& layout, const std::string& name) {
-  std::string flags;
-  for (const std::string& flag : EtcdClientTlsFlags(layout, "--etcd-")) flags += " " + QuotedForShell(flag);
-  for (const std::string& flag : layout.master_flags) flags += " " + QuotedForShell(flag);
-  return fmt::format("{} --etcd {}{} --recover-etcd", MasterCommand(layout, name), EtcdEndpoints(layout),
-                     flags);
-}
-
-std::string EtcdRecoverySteps(const LocalLayout& layout) {
-  const std::string tool = ProgramForShell("cairn") + " --dir " + QuotedForShell(layout.directory());
-  return fmt::format(
-      "To recover, leave etcd running, stop the masters and compare their stores:\n"
-      "  for m in {0}; do {1} down --only $m; {2} --show-position; done\n"
-      "Set NEWEST to the name with the highest sequence (if the logs differ, the highest epochs), and run:\n"
-      "  {3}\n"
-      "  {1} up\n",
-      fmt::join(layout.NamesOf(PartKind::kMaster), " "), tool, MasterCommand(layout, "$m"),
-      RecoverEtcdCommand(layout, "$NEWEST"));
+std::string RecoveryAdvice(const LocalLayout& layout) {
+  return fmt::format("To go on from the newest metadata, run:\n  {} --dir {} up --recover\n",
+                     ProgramForShell("cairn"), QuotedForShell(layout.directory()));
 }
 
 }  // namespace
@@ -236,11 +217,11 @@ Status LocalMasters::AwaitLeader() {
     return last.ok() || blocked == kBlockedPolls;
   };
   WaitUntil(kLeaderTimeoutMs, settled, kPollMs);
-  if (last.cause() == Cause::kEtcdLost) *context_.err << EtcdRecoverySteps(layout_);
+  if (last.cause() == Cause::kEtcdLost || last.cause() == Cause::kOtherLog)
+    *context_.err << RecoveryAdvice(layout_);
   if (last.cause() == Cause::kOtherLog)
-    *context_.err << "To go on from a restored backup, stop the masters and move the other stores aside.\n"
-                  << "Then set RESTORED to that master's name, and run:\n  "
-                  << RecoverEtcdCommand(layout_, "$RESTORED") << "\n";
+    *context_.err << "To go on from a restored backup instead, add --from "
+                  << QuotedForShell(layout_.DataDirectory("NAME/meta")) << ".\n";
   return Interrupted() ? Status(StatusCode::kInterrupted, "interrupted while waiting for a leader") : last;
 }
 

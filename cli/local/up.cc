@@ -196,7 +196,8 @@ void RestoreFlags(const LocalLayout& before, LocalCluster& cluster, const std::s
   if (failed(PartKind::kMount)) cluster.layout().mount_flags = before.mount_flags;
 }
 
-// Root's daemons would leave files that the owner cannot open.
+}  // namespace
+
 Status RefuseRootInClusterOfUser(const std::string& directory) {
   struct stat info {};
   if (geteuid() != 0 || stat((directory + "/cluster.json").c_str(), &info) != 0 || info.st_uid == 0) return Status::Ok();
@@ -205,8 +206,6 @@ Status RefuseRootInClusterOfUser(const std::string& directory) {
                       "or give the directory to root with `chown -R`",
                       directory, UserName(info.st_uid))};
 }
-
-}  // namespace
 
 Status RunUp(Context& context, const UpOptions& options) {
   const std::string directory = LocalDirectory(context);

@@ -26,6 +26,8 @@ struct UpOptions {
   std::vector<std::string> master_flags, chunkserver_flags, mount_flags;
 };
 Status RunUp(Context& context, const UpOptions& options);
+// Root's daemons would leave files that the owner cannot open.
+Status RefuseRootInClusterOfUser(const std::string& directory);
 
 struct DownOptions {
   std::string only;

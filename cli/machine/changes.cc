@@ -25,6 +25,7 @@
 #include "common/input_text.h"
 #include "common/proto_text.h"
 #include "common/replace_file.h"
+#include "fuse/mountpoint.h"
 
 namespace cairn::cli {
 namespace {
@@ -344,6 +345,9 @@ Result<UnitState> MachineChanges::StateOf(const std::string& unit) const {
 
 Status MachineChanges::ChangeUnit(const std::string& what, std::vector<std::string> words,
                                   const std::string& unit) {
+  // systemd's reload would look into every mount of fstab, and one of Cairn may be waiting for this very
+  // unit.
+  if (words.front().ends_with("able") && !fuse::AllMounts().empty()) words.emplace_back("--no-reload");
   words.push_back(unit);
   return Step(what + " " + unit, [&]() -> Status {
     CAIRN_RETURN_IF_ERROR(Systemctl(words).status());

@@ -14,9 +14,11 @@
 #include "cli/machine/credentials.h"
 #include "cli/machine/disks.h"
 #include "cli/machine/layout.h"
+#include "cli/machine/master_plan.h"
 #include "cli/machine/master_role.h"
 #include "cli/machine/network.h"
 #include "common/clock.h"
+#include "common/discovery/own_mount.h"
 #include "common/escape.h"
 #include "common/identity/machine.h"
 #include "common/input_text.h"
@@ -65,7 +67,7 @@ Status MachineChecks::Verdict() const {
           lines + (changes_.steps().empty() ? "nothing was changed" : "correct that and repeat the command")};
 }
 
-void MachineChecks::OfThisMachine() {
+void MachineChecks::OfThisMachine(const std::string& cluster) {
   const bool server = plan_.roles.master() || plan_.roles.chunkserver();
   const bool root = Note(CheckRoot());
   Note(identity::CheckMachineName(plan_.name));
@@ -91,10 +93,10 @@ void MachineChecks::OfThisMachine() {
   const bool systemd = Note(CheckSystemd());
   if (!root) return;  // the rest would mistake what it may not read
   if (systemd) OfServices();
-  if (plan_.roles.master()) Note(OfMasterData());
+  if (plan_.roles.master() && !plan_.awaits_store) Note(OfMasterData());
   if (!is_set_up() && !plan_.adopt) Note(OfIdentities());
   OfDisks();
-  if (!plan_.backup_directory.empty()) Note(OfBackups());
+  if (plan_.roles.master() || !plan_.backup_directory.empty()) Note(OfBackups(cluster));
   if (!plan_.mount_point.empty()) Note(OfMountPoint());
 }
 
@@ -269,8 +271,27 @@ void MachineChecks::OfDiskOwners(const std::string& cluster) {
   }
 }
 
-Status MachineChecks::OfBackups() {
+Status MachineChecks::OfBackups(const std::string& cluster) {
   if (!plan_.roles.master()) Refuse("--backup-dir is for a master, which this token does not allow");
+  const bool given = !plan_.backup_directory.empty();
+  CAIRN_ASSIGN_OR_RETURN(const auto configured, changes_.Configured(kMasterConf, "backup-dir"));
+  const std::string path = given ? plan_.backup_directory : configured.value_or(kDefaultBackupDirectory);
+  std::set<std::string> points = KeysWrittenBySetUp(changes_.state(), "fstab");
+  const auto mount = discovery::CairnMountHolding(path);
+  if (mount && !discovery::IsOfAnotherCluster(*mount, cluster)) points.insert(mount->point);
+  const auto holds = [&](const std::string& point) {
+    return !point.empty() && (PathIsWithin(path, point) || (mount && mount->point == point));
+  };
+  const bool existing = std::ranges::any_of(points, holds);
+  if (existing || holds(plan_.mount_point)) {
+    const std::string problem = fmt::format(
+        "backups in {} lie in the cluster's own mount, so they cannot be read when they are needed; give "
+        "another --backup-dir",
+        path);
+    if (given || !existing) return {StatusCode::kFailedPrecondition, problem};
+    changes_.Warn(problem);
+  }
+  if (!given) return Status::Ok();
   Note(CheckServiceCanUse(plan_.backup_directory));
   return NamesInDirectory(plan_.backup_directory).status();
 }
@@ -326,7 +347,7 @@ void MachineChecks::OfCluster(const proto::MachineView& view) {
     Note(CheckPeerAddress(other.host()));
     // What a machine waits for may be this very join.
     const std::string& problem = other.report().problem();
-    if (!problem.empty() && !problem.starts_with("waits for "))
+    if (!problem.empty() && !problem.starts_with("waits for ") && !problem.starts_with(kBackToOneMaster))
       Refuse(fmt::format("the master's machine {} has a problem, to be solved first: {}", other.name(),
                          problem));
   }

@@ -22,8 +22,8 @@ class MachineChecks {
   bool Note(const Status& status);
   void Refuse(const std::string& problem) { Note({StatusCode::kFailedPrecondition, problem}); }
 
-  void OfThisMachine();
   // `cluster` is empty for one that is yet to be founded.
+  void OfThisMachine(const std::string& cluster);
   void OfDiskOwners(const std::string& cluster);
   // Of a view that has just arrived.
   void OfCluster(const proto::MachineView& view);
@@ -41,7 +41,7 @@ class MachineChecks {
   Status OfMasterData();
   Status OfIdentities();
   void OfDisks();
-  Status OfBackups();
+  Status OfBackups(const std::string& cluster);
   Status OfMountPoint();
 
   MachineChanges& changes_;

@@ -16,7 +16,9 @@
 #include "cli/machine/checks.h"
 #include "cli/machine/config_edits.h"
 #include "cli/machine/credentials.h"
+#include "cli/machine/former_machines.h"
 #include "cli/machine/layout.h"
+#include "cli/machine/recover.h"
 #include "cli/machine/registry_commands.h"
 #include "cli/machine/set_up.h"
 #include "cli/machine/sync.h"
@@ -29,6 +31,7 @@ namespace {
 
 struct MachineFlags {
   MachinePlan plan;
+  RecoverFlags recover;
   std::vector<std::string> token;
   bool dry_run = false;
   bool force = false;
@@ -110,6 +113,36 @@ class MachineCommand {
     }
     text_ += "These lines work for an hour; `cairn machine invite` makes more.\n";
     for (const FirstInvitation& invitation : kFirstInvitations) CAIRN_RETURN_IF_ERROR(Invite(invitation));
+    if (!flags_.plan.adopt) return Status::Ok();
+    CAIRN_RETURN_IF_ERROR(InviteFormer());
+    return ForgetRecovery();
+  }
+
+  Status Recover() {
+    for (std::string* path : {&flags_.recover.source, &flags_.recover.key_file})
+      CAIRN_RETURN_IF_ERROR(NormalizeMachinePath(*path));
+    CAIRN_RETURN_IF_ERROR(NormalizeMachineFlags(flags_.plan));
+    CAIRN_RETURN_IF_ERROR(OpenAsRoot());
+    CAIRN_ASSIGN_OR_RETURN(const Recovery recovery,
+                           RecoverCluster(context_, changes_, flags_.plan, flags_.recover));
+    result_.update(recovery.report);
+    result_["rejoin"] = nlohmann::json::array();
+    NoteMachine();
+    if (flags_.dry_run) return Status::Ok();
+    if (!recovery.adopted) {
+      text_ = "The cluster serves again, with the masters that it had.\n";
+      return Status::Ok();
+    }
+    text_ = fmt::format("The cluster serves again, with {} as its only master.\n", changes_.state().name());
+    CAIRN_RETURN_IF_ERROR(InviteFormer());
+    const auto& masters = changes_.state().master_addresses();
+    const std::string own = identity::MachineAddress(changes_.state().host(), identity::kMachineMasterPort);
+    if (!recovery.kept_address && std::ranges::count(masters, own) != 0) {
+      text_ += fmt::format(
+          "\nOn other machines that kept their system:\n  sudo cairn machine move --master {}\n", own);
+    }
+    text_ += "\nWhen the servers are back, review `cairn master changes`, and then add any new ones.\n";
+    recovered_ = true;
     return Status::Ok();
   }
 
@@ -174,6 +207,8 @@ class MachineCommand {
     } else {
       *context_.out << (flags_.dry_run ? "This was a dry run: nothing was changed.\n" : text_);
     }
+    // Until its lines are out, a repeat must go on instead of refusing.
+    if (recovered_ && context_.out->flush()) context_.Report(ForgetRecovery());
   }
 
  private:
@@ -249,11 +284,27 @@ class MachineCommand {
     return Status::Ok();
   }
 
+  Status InviteFormer() {
+    CAIRN_ASSIGN_OR_RETURN(const auto lines, InviteFormerServers(context_, changes_));
+    result_["rejoin"] = nlohmann::json::array();
+    if (!lines.empty()) {
+      text_ +=
+          "\nRun each line within an hour on that machine or its replacement, with its data disks as DIR.\n"
+          "For one that is gone with its disks, run `cairn machine remove NAME`.\n";
+    }
+    for (const RejoinLine& line : lines) {
+      result_["rejoin"].push_back({{"name", line.name}, {"token", line.token}, {"command", line.command}});
+      text_ += fmt::format("\n{}:\n  {}\n", EscapeLine(line.name), line.command);
+    }
+    return Status::Ok();
+  }
+
   Context& context_;
   MachineFlags flags_;
   MachineChanges changes_;
   nlohmann::json result_;
   std::string text_;
+  bool recovered_ = false;
 };
 
 void AddMachinePlanOptions(CLI::App& command, MachinePlan& plan) {
@@ -275,6 +326,24 @@ void AddMachinePlanOptions(CLI::App& command, MachinePlan& plan) {
       "For a master's hourly backups (default: /var/backups/cairn)");
 }
 
+void AddRecoverOptions(CLI::App& command, RecoverFlags& flags) {
+  command.add_option("--cluster-key", flags.key_file, "The saved cluster key (default: this machine's)")
+      ->type_name("FILE")
+      ->check(NeedsValue);
+  command
+      .add_option("--from", flags.source,
+                  "Use this store, backup or copy, or the newest in this directory, even if others are newer")
+      ->type_name("PATH")
+      ->check(NeedsValue);
+  command
+      .add_option("--stopped", flags.stopped,
+                  "Masters that do not answer, and that you know to be stopped for good, separated by commas")
+      ->type_name("NAME")
+      ->delimiter(',')
+      ->check(NeedsValue);
+  command.add_flag("--yes", flags.yes, "Do not ask; this does not replace --stopped");
+}
+
 }  // namespace
 
 void RegisterMachineCommands(CLI::App& app, Context& context) {
@@ -283,7 +352,8 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
   const auto flags = std::make_shared<MachineFlags>();
   const auto add = [&](const char* name, Status (MachineCommand::*run)(), const char* help) {
     CLI::App* command = machine->add_subcommand(name, help);
-    const bool sets_up = run == &MachineCommand::Init || run == &MachineCommand::Join;
+    const bool sets_up =
+        run == &MachineCommand::Init || run == &MachineCommand::Join || run == &MachineCommand::Recover;
     if (sets_up) AddMachinePlanOptions(*command, flags->plan);
     command->add_option("--timeout", flags->timeout_seconds, "Give up waiting after this long (default: 5m)")
         ->type_name("TIME")
@@ -306,6 +376,9 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
       ->add_option("token", flags->token,
                    "From `cairn machine init` or `invite`; - reads it from standard input. A machine that "
                    "has joined needs one only for a new role");
+  AddRecoverOptions(*add("recover", &MachineCommand::Recover,
+                         "Bring back a cluster that has lost etcd or masters, from the newest metadata left"),
+                    flags->recover);
   RegisterMachineRegistryCommands(*machine, context);
   add("leave", &MachineCommand::Leave, "Take this machine out of its cluster, and keep its data")
       ->add_flag("--force", flags->force,

@@ -11,6 +11,7 @@
 #include "cli/machine/system.h"
 #include "common/identity/join.h"
 #include "common/identity/machine.h"
+#include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -67,6 +68,12 @@ Result<std::string> ClusterKeyOfMachine(const MachineChanges& changes) {
   return configured.value_or(has_joined && !has_own ? joined : own);
 }
 
+std::string ClusterOfMasterDirectory() {
+  const auto directory = HeldDirectory::Open(kMasterDirectory);
+  const auto mark = directory.ok() ? directory->Read("cluster-key.id") : directory.status();
+  return mark.ok() && *mark ? std::string(TrimPadding(**mark)) : "";
+}
+
 Status FetchMachineIdentities(MachineChanges& changes) {
   for (const proto::Role role : identity::IdentityRolesOf(changes.state().roles())) {
     CAIRN_ASSIGN_OR_RETURN(const bool present, HasMachineIdentity(changes, role));
@@ -104,6 +111,12 @@ Status RetireMasterData(MachineChanges& changes) {
                           tolerated ? "" : fmt::format("{}/meta.{}", kMasterDirectory, name)));
   }
   return changes.MoveAside(std::string(kServerDirectory) + "/cluster-key");
+}
+
+Status RetireMasterStore(MachineChanges& changes) {
+  const std::string directory = kMasterDirectory;
+  CAIRN_RETURN_IF_ERROR(changes.MoveAside(directory + "/meta"));
+  return changes.MoveAside(directory + "/tail", directory + "/meta.tail");
 }
 
 Status RemoveClusterKey(MachineChanges& changes) {

@@ -17,9 +17,12 @@ inline constexpr char kClientConf[] = "cairn.conf";
 inline constexpr char kFstabFile[] = "/etc/fstab";
 inline constexpr char kServerDirectory[] = "/var/lib/cairn";
 inline constexpr char kMasterDirectory[] = "/var/lib/cairn/master";
+inline constexpr char kDefaultBackupDirectory[] = "/var/backups/cairn";
 inline constexpr char kLocalUnitDirectory[] = "/etc/systemd/system";
 // Tells the metadata that leaving kept from that of an installation made by hand.
 inline constexpr char kFormerMasterFile[] = "/etc/cairn/former-master";
+// Exists from the moment a recovery has put the store in place until it has printed its lines.
+inline constexpr char kRecoveryFile[] = "/etc/cairn/recovery.json";
 
 inline constexpr char kMasterService[] = "cairn-master.service";
 inline constexpr char kEtcdService[] = "cairn-etcd.service";
@@ -32,6 +35,7 @@ inline constexpr char kEnrolMark[] = "host:enrol";            // the cluster may
 inline constexpr char kJoinMark[] = "host:join";              // sync must not act yet
 inline constexpr char kOldMasterMark[] = "host:old-master";   // metadata of an earlier enrolment may be here
 inline constexpr char kUnfinishedMark[] = "host:unfinished";  // some role may not have been started
+inline constexpr char kSupersededMark[] = "host:superseded";  // the cluster went on from another store
 inline constexpr char kUndoMark[] = "host:undo";
 inline constexpr char kRemovedMark[] = "host:removed";  // the cluster has confirmed it
 inline constexpr char kReloadUnitsMark[] = "host:daemon-reload";

@@ -162,16 +162,16 @@ class MasterPlanner {
   }
 
   // A single master in a cluster that had several is an administrator's decision. It stands until all other
-  // machines whose masters used the old log have been removed.
+  // machines whose masters used the old log have joined again or been removed.
   std::optional<MasterStep> AfterReturnToOneMaster() const {
     const bool served = !facts_.endpoints.empty() || (facts_.master_has_etcd && !facts_.converting);
     const auto others = std::ranges::count_if(
         staying_, [this](const Machine* each) { return each->id() != self_.id() && HasServed(*each); });
-    const std::string advice =
-        "the cluster went back to one master; for failover, remove the other masters' machines and join them "
-        "again";
+    const std::string advice = fmt::format(
+        "{}; for failover, the other masters' machines must join again, or be removed", kBackToOneMaster);
     if (!served && others == 0) return std::nullopt;
-    if (!served) return MasterStep{kBlocked, "an administrator: " + advice};
+    // No wait, so that the machines can join one after the other.
+    if (!served) return MasterStep{kIdle, advice};
     if (Coordinates() && others == 0 && token_.empty()) return MasterStep{kDetachMaster};
     return MasterStep{kIdle, facts_.phase == EtcdPhase::kUnused ? "" : advice};
   }

@@ -14,6 +14,9 @@
 
 namespace cairn::cli {
 
+// Begins the problem that machines report until the former masters' have joined again.
+inline constexpr char kBackToOneMaster[] = "the cluster went back to one master";
+
 enum class EtcdPhase : uint8_t {
   kUnused,     // set-up has never touched this machine's etcd
   kResetting,  // its data is being moved aside

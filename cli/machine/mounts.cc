@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "cli/machine/config_edits.h"
+#include "cli/machine/hanging_mounts.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/services.h"
 #include "cli/machine/system.h"
@@ -49,6 +50,7 @@ Status WriteFstabLine(MachineChanges& changes, const std::string& point) {
 Status SetUpMounts(MachineChanges& changes, const std::string& mount_point) {
   if (changes.Pending(kRemountMark)) {
     // They still have an earlier identity, or know no master that is left.
+    CAIRN_RETURN_IF_ERROR(DetachHangingMounts(changes));
     const Status stopped = StopMounts(changes);
     if (stopped.ok()) CAIRN_RETURN_IF_ERROR(changes.Finish(kRemountMark));
     if (!stopped.ok()) changes.Warn(stopped.message() + "; then repeat the command");

@@ -13,6 +13,7 @@ namespace cairn::cli {
 struct MachinePlan {
   bool init = false;
   bool adopt = false;
+  bool awaits_store = false;  // a recovery has yet to bring the metadata and key that are to be adopted
   std::string name;
   std::string host;
   std::string rack;

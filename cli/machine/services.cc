@@ -11,6 +11,7 @@
 
 #include "cli/machine/config_edits.h"
 #include "cli/machine/disks.h"
+#include "cli/machine/hanging_mounts.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
 #include "cli/machine/network.h"
@@ -232,6 +233,8 @@ Status CreateMachineDirectory(MachineChanges& changes, const std::string& path) 
 
 Status ReloadUnitsIfPending(MachineChanges& changes) {
   if (!changes.Pending(kReloadUnitsMark)) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const bool clear, ClearWayForReload(changes));
+  if (!clear) return Status::Ok();  // a later sync does it
   return changes.Step("reload systemd's units", [&] {
     CAIRN_RETURN_IF_ERROR(Systemctl({"daemon-reload"}).status());
     return changes.Finish(kReloadUnitsMark);
@@ -249,7 +252,7 @@ Status ConfigureMasterService(MachineChanges& changes, const MachinePlan& plan) 
     values.emplace_back("backup-dir", ConfigString(plan.backup_directory));
   } else if (!backups && !changes.state().written().contains("master.conf backup-dir")) {
     // The package has made it. It is not touched, since it may be a share that hangs.
-    values.emplace_back("backup-dir", ConfigString("/var/backups/cairn"));
+    values.emplace_back("backup-dir", ConfigString(kDefaultBackupDirectory));
   }
   if (plan.adopt && changes.Pending(kEnrolMark)) {
     for (const char* path : {kMasterDirectory, kServerDirectory}) {

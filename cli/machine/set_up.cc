@@ -9,6 +9,7 @@
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/credentials.h"
 #include "cli/machine/disks.h"
+#include "cli/machine/former_machines.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
 #include "cli/machine/mounts.h"
@@ -20,7 +21,6 @@
 #include "common/identity/local_identity.h"
 #include "common/identity/machine.h"
 #include "common/identity/token.h"
-#include "common/input_text.h"
 
 namespace cairn::cli {
 namespace {
@@ -110,7 +110,7 @@ class MachineSetUp {
       return {StatusCode::kFailedPrecondition,
               "this machine is no longer in its cluster; give a token from `cairn machine invite`"};
     CompletePlan();
-    checks_.OfThisMachine();
+    checks_.OfThisMachine(token_.cluster_id());
     checks_.OfDiskOwners(token_.cluster_id());
     const bool suits = CheckToken();
     if (checks_.Note(WakeOwnMaster(reached)) && (suits || !token_.machine_roles().empty())) Preview(suits);
@@ -145,7 +145,14 @@ class MachineSetUp {
       CAIRN_ASSIGN_OR_RETURN(const auto invited, InviteMachine(context, {OwnMaster()}, OwnInvitation()));
       CAIRN_ASSIGN_OR_RETURN(token_, identity::DecodeToken(invited.token()));
     }
-    return EnrolAndStart();
+    CAIRN_RETURN_IF_ERROR(Enrol());
+    if (plan_.adopt) CAIRN_RETURN_IF_ERROR(RemoveFormerOwnersOfDisks(context, changes_, view_));
+    return Start();
+  }
+
+  Result<MachinePlan> CheckedInit(const Context& context) {
+    CAIRN_RETURN_IF_ERROR(CheckInit(context));
+    return plan_;
   }
 
  private:
@@ -327,18 +334,16 @@ class MachineSetUp {
                       "another name, run `cairn machine leave` first",
                       state_.name(), state_.host()));
     }
-    checks_.OfThisMachine();
-    if (!plan_.adopt) checks_.OfDiskOwners(state_.cluster_id());
-    if (plan_.adopt && state_.secret().empty()) CheckAdoptedCluster(context);
+    const bool adopts_anew = plan_.adopt && state_.secret().empty();
+    const std::string cluster = adopts_anew ? ClusterOfMasterDirectory() : state_.cluster_id();
+    checks_.OfThisMachine(cluster);
+    if (!plan_.adopt || !cluster.empty()) checks_.OfDiskOwners(cluster);
+    if (adopts_anew) CheckAdoptedCluster(context);
     return checks_.Verdict();
   }
 
   // As far as that is possible before its master has been started.
   void CheckAdoptedCluster(const Context& context) {
-    if (const auto directory = HeldDirectory::Open(kMasterDirectory); directory.ok()) {
-      const auto mark = directory->Read("cluster-key.id");
-      if (mark.ok() && *mark) checks_.OfDiskOwners(std::string(TrimPadding(**mark)));
-    }
     const auto master = changes_.StateOf(kMasterService);
     if (!master.ok() || *master != UnitState::kRunning || !CheckOwnAddress(plan_.host).ok()) return;
     proto::SecurityRequest request = OwnInvitation();
@@ -421,6 +426,11 @@ class MachineSetUp {
       state_.add_pending(kJoinMark);
       if (plan_.roles.master() && !plan_.init) state_.add_pending(kOldMasterMark);
     }
+    if (!plan_.init && TokenAllows(proto::ROLE_MASTER) && IsSupersededMaster(state_, view_) &&
+        !changes_.Pending(kSupersededMark)) {
+      state_.add_pending(kJoinMark);
+      state_.add_pending(kSupersededMark);
+    }
     state_.set_host(plan_.host);
     *state_.mutable_roles() = plan_.roles;
     if (!changes_.Pending(kUnfinishedMark)) state_.add_pending(kUnfinishedMark);
@@ -434,6 +444,7 @@ class MachineSetUp {
       CAIRN_RETURN_IF_ERROR(RetireMasterData(changes_));
       CAIRN_RETURN_IF_ERROR(changes_.Finish(kOldMasterMark));
     }
+    if (changes_.Pending(kSupersededMark)) CAIRN_RETURN_IF_ERROR(RetireSupersededMaster(changes_));
     CAIRN_RETURN_IF_ERROR(RestoreLostSettings(changes_));
     CAIRN_RETURN_IF_ERROR(FetchMachineIdentities(changes_));
     CAIRN_RETURN_IF_ERROR(WriteMasterAddresses(changes_));
@@ -454,6 +465,10 @@ class MachineSetUp {
 
   Status EnrolAndStart() {
     CAIRN_RETURN_IF_ERROR(Enrol());
+    return Start();
+  }
+
+  Status Start() {
     CAIRN_RETURN_IF_ERROR(StartRoles());
     CAIRN_RETURN_IF_ERROR(changes_.Finish(kUnfinishedMark));
     if (changes_.dry_run() && plan_.roles.master() && !held_.master())
@@ -482,6 +497,11 @@ class MachineSetUp {
 
 Status InitMachine(const Context& context, MachineChanges& changes, const MachinePlan& flags) {
   return MachineSetUp(changes, flags).Init(context);
+}
+
+Result<MachinePlan> CheckMachineForInit(const Context& context, MachineChanges& changes,
+                                        const MachinePlan& flags) {
+  return MachineSetUp(changes, flags).CheckedInit(context);
 }
 
 Status JoinMachine(MachineChanges& changes, const MachinePlan& flags, const proto::JoinToken& token) {

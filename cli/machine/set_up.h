@@ -12,6 +12,9 @@ namespace cairn::cli {
 
 // `flags` has no roles yet. An error's message may have several lines.
 Status InitMachine(const Context& context, MachineChanges& changes, const MachinePlan& flags);
+// Only its checks. Returns the plan with the name, address and roles that the machine would get.
+Result<MachinePlan> CheckMachineForInit(const Context& context, MachineChanges& changes,
+                                        const MachinePlan& flags);
 // A machine that has joined already may pass a token without a secret or roles.
 Status JoinMachine(MachineChanges& changes, const MachinePlan& flags, const proto::JoinToken& token);
 

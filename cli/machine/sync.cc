@@ -188,6 +188,7 @@ Status UndoMachine(MachineChanges& changes) {
       CAIRN_RETURN_IF_ERROR(RemoveClusterKey(changes));
     }
   }
+  CAIRN_RETURN_IF_ERROR(changes.RemoveFile(kRecoveryFile).status());
   CAIRN_RETURN_IF_ERROR(RetireMachineIdentities(changes));
   CAIRN_RETURN_IF_ERROR(changes.Unconfigure(kClientConf, "").status());
   CAIRN_RETURN_IF_ERROR(ReloadUnitsIfPending(changes));

@@ -197,6 +197,11 @@ Result<std::string> UnitProperty(const std::string& unit, const std::string& pro
 }
 
 Result<bool> UnitIsEnabled(const std::string& unit) {
+  // The property UnitFileState dates from systemd's last reload.
+  CAIRN_ASSIGN_OR_RETURN(const ProgramResult asked,
+                         RunProgram({"systemctl", "is-enabled", unit}, kSystemctlTimeoutMs));
+  if (!asked.output.empty()) return asked.output == "enabled";
+  // No such unit, or no answer.
   CAIRN_ASSIGN_OR_RETURN(const std::string state, UnitProperty(unit, "UnitFileState"));
   return state == "enabled";
 }

@@ -78,7 +78,10 @@ def everything_restarts(group: Cluster) -> None:
 
 
 def the_printed_steps_recover_a_lost_etcd(group: Cluster) -> None:
-    newest = group.leader()
+    group.require_refusal("nothing to recover", "up", "--recover", "--yes")
+    [behind] = group.standbys(1)
+    group.cairn("down", "--only", behind)
+    (group.directory / "mnt/in-one-store").mkdir()
     group.wipe("etcd1", "etcd2")
     group.require_refusal("etcd1 and etcd2 have lost their data", "up")
     group.wipe("etcd3")
@@ -86,8 +89,20 @@ def the_printed_steps_recover_a_lost_etcd(group: Cluster) -> None:
     time.sleep(2)  # a leader may answer for so long after its last write to etcd
     result = group.attempt("up")
     steps = [line for line in result.stderr.splitlines() if line.startswith("  ")]
-    require("cannot join" in result.stderr and len(steps) == 3, str(result))
-    run("env", f"NEWEST={newest}", "sh", "-ec", "\n".join(steps))
+    require("cannot join" in result.stderr and len(steps) == 1, str(result))
+    group.require_refusal("--yes", "up", "--recover")
+    run("sh", "-ec", steps[0] + " --yes")
+    group.cairn("stat", "/in-one-store")
+    require(bool(list(group.data(behind).glob("meta.old-*/CURRENT"))), "the other store was not kept")
+    check(group, ETCD | TWO)
+
+
+def a_backup_is_restored_on_all_masters(group: Cluster) -> None:
+    group.cairn("master", "backup", group.directory / "backup")
+    group.cairn("mkdir", "/after-the-backup")
+    group.cairn("down")
+    group.cairn("up", "--recover", "--from", group.directory / "backup", "--yes")
+    require(group.attempt("stat", "/after-the-backup").returncode != 0, "a newer store was used")
     check(group, ETCD | TWO)
 
 
@@ -99,4 +114,5 @@ def several_masters_become_one(group: Cluster) -> None:
 if __name__ == "__main__":
     main(a_missing_etcd_is_named_before_anything_is_made, one_master_becomes_several, a_master_is_removed,
          a_wiped_etcd_member_counts_for_the_quorum_again, everything_restarts,
-         the_printed_steps_recover_a_lost_etcd, several_masters_become_one, etcd=True)
+         the_printed_steps_recover_a_lost_etcd, a_backup_is_restored_on_all_masters,
+         several_masters_become_one, etcd=True)

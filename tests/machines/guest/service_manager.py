@@ -173,8 +173,13 @@ class Mount(Unit):
     def file_state(self):
         return "generated"
 
+    def notice_unmount(self):
+        if f" {self.get('Where')} " not in Path("/proc/mounts").read_text().replace("\\040", " "):
+            self.state = "inactive"
+
     def change(self, program, state):
         with self.lock:
+            self.notice_unmount()
             if self.state != state and subprocess.call([program, self.get("Where")]) == 0:
                 self.state = state
         return self.state == state
@@ -196,6 +201,8 @@ def load_units():
         units.setdefault(path.name, kind(path.name)).settings = settings
     for point in re.findall(r"^[^#\s]+\s+(\S+)\s+fuse.cairn", Path("/etc/fstab").read_text(), re.MULTILINE):
         point = point.replace("\\040", " ")
+        with contextlib.suppress(OSError):
+            os.lstat(point)  # as systemd's fstab generator does, which hangs with the mount
         name = re.sub(r"[^\w/.:]", lambda match: f"\\x{ord(match[0]):02x}", point[1:]).replace("/", "-")
         units.setdefault(f"{name}.mount", Mount(f"{name}.mount")).settings = {"Where": [point]}
 
@@ -205,13 +212,15 @@ def find(name):
 
 
 def show(unit, key):
+    if isinstance(unit, Mount):
+        unit.notice_unmount()
     return {"ActiveState": unit.state, "MainPID": unit.pid, "InvocationID": unit.invocation, "StatusText": "",
             "LoadState": "loaded" if unit.settings else "not-found",
             "UnitFileState": unit.file_state() if unit.settings else "",
             "ReadWritePaths": " ".join(unit.all("ReadWritePaths"))}[key]
 
 
-def change(verb, unit, now):
+def change(verb, unit, now, reload=True):
     if not unit.settings:
         raise Failure(f"Unit {unit.name} not found.")
     if verb == "reset-failed":
@@ -221,7 +230,8 @@ def change(verb, unit, now):
         if verb == "enable" and unit.get("WantedBy"):
             unit.link().parent.mkdir(exist_ok=True)
             unit.link().symlink_to(PACKAGED / unit.name)
-        load_units()
+        if reload:
+            load_units()
         if now:
             change("start" if verb == "enable" else "stop", unit, now)
     elif not getattr(unit, verb)():
@@ -238,7 +248,7 @@ def power_off():
 
 def systemctl(words):
     """Returns the exit code and the lines to print."""
-    match [word for word in words if word not in ("--", "--now", "--quiet")]:
+    match [word for word in words if word not in ("--", "--now", "--quiet", "--no-reload")]:
         case ["daemon-reload"]:
             load_units()
         case ["poweroff"]:
@@ -256,7 +266,7 @@ def systemctl(words):
         case [verb, *names] if verb in "enable disable start stop restart reload reset-failed".split():
             print(time.strftime("%T"), *words, flush=True)
             for name in names:
-                change(verb, find(name), "--now" in words)
+                change(verb, find(name), "--now" in words, "--no-reload" not in words)
         case _:
             raise Failure(f"the stand-in for systemd does not know {words}")
     return 0, []

@@ -1,4 +1,4 @@
-// An operator who backs the metadata up, and later restores it as docs/operations/backups.md says: the
+// An operator who backs the metadata up, and later restores it as docs/reference/recovery.md says: the
 // chunkservers are stopped, and clients stay.
 //
 // Thread-safety: none.
