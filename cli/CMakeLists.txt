@@ -53,3 +53,4 @@ target_link_libraries(cairn_cli PRIVATE cairn_version)
 
 cairn_binary(cairn SOURCES main.cc DEPS cairn_cli cairn_client)
 cairn_cold_code(cairn)
+target_link_libraries(cairn_cli PRIVATE cairn_replication)
