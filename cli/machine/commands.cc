@@ -139,7 +139,7 @@ class MachineCommand {
     const std::string own = identity::MachineAddress(changes_.state().host(), identity::kMachineMasterPort);
     if (!recovery.kept_address && std::ranges::count(masters, own) != 0) {
       text_ += fmt::format(
-          "\nOn other machines that kept their system:\n  sudo cairn machine move --master {}\n", own);
+          "\nOn other machines that kept their system:\n  sudo cairn machine join --master {}\n", own);
     }
     text_ += "\nWhen the servers are back, review `cairn master changes`, and then add any new ones.\n";
     recovered_ = true;

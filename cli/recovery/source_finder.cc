@@ -94,7 +94,9 @@ proto::StoreSurvey SurveyOfCopy(const nlohmann::json& copy) {
 std::string MasterComplaint(const std::string& errors) {
   const std::string text = errors.substr(0, errors.find("\nRun with --help"));
   std::string line = text.substr(text.rfind('\n') + 1);
-  if (const size_t at = line.find("] "); at != std::string::npos && at < 80) line.erase(0, at + 2);
+  constexpr std::string_view kEndOfPrefix = "] error: ";
+  if (const size_t at = line.find(kEndOfPrefix); at != std::string::npos)
+    line.erase(0, at + kEndOfPrefix.size());
   return line.empty() ? "cairn-master ended without a word" : line;
 }
 

@@ -93,7 +93,7 @@ def test_what_was_synced_a_minute_before_is_there(fleet: Fleet, loss: str) -> No
     m3.run(lines["m3"])
     c1.boot()
     if loss == "systems and addresses":
-        c1.run(f"cairn machine move --master {m1.port.host}:9400")
+        c1.run(f"cairn machine join --master {m1.port.host}:9400")
     if loss == "systems and a disk":
         [gone] = (each["server"] for each in ask(m1, "status")["servers"] if each["state"] != "up")
         m1.run(f"cairn server remove cs{gone} --force --reason burnt")
