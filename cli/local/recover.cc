@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <ostream>
@@ -27,6 +28,10 @@ std::string AbsoluteLocalPath(const std::string& path) {
   return (std::filesystem::absolute(path, error) / "").lexically_normal().parent_path();
 }
 
+bool IsOfSecuredCluster(const RecoverySource& source) {
+  return source.survey.condition() == proto::StoreSurvey::INTACT && !source.survey.open();
+}
+
 class LocalRecovery {
  public:
   LocalRecovery(Context& context, LocalCluster& cluster)
@@ -38,7 +43,12 @@ class LocalRecovery {
   Status Run(const LocalRecoveryOptions& options) {
     if (masters_.empty())
       return {StatusCode::kMalformed, layout_.directory() + "/cluster.json names no master"};
-    CAIRN_ASSIGN_OR_RETURN(const RecoveryFacts facts, Gather(options.source));
+    CAIRN_ASSIGN_OR_RETURN(RecoveryFacts facts, Gather(options.source));
+    // An open local cluster has a key too, and with a key only sealed copies count.
+    if (!layout_.secure && std::ranges::none_of(facts.sources, IsOfSecuredCluster)) {
+      without_key_ = true;
+      CAIRN_ASSIGN_OR_RETURN(facts, Gather(options.source));
+    }
     const RecoveryPlan plan = PlanRecovery(facts);
     *context_.out << RecoveryText(facts, plan) << std::flush;
     if (plan.method == RecoveryPlan::kRefuse) return {StatusCode::kFailedPrecondition, plan.refusals.front()};
@@ -63,6 +73,7 @@ class LocalRecovery {
   }
 
   std::string KeyFile() const {
+    if (without_key_) return layout_.DataDirectory("no-cluster-key");
     if (std::string given = MasterFlag("--cluster-key-file"); !given.empty()) return given;
     for (const std::string& master : masters_) {
       std::string own = layout_.DataDirectory(master) + "/cluster-key";
@@ -159,6 +170,7 @@ class LocalRecovery {
   LocalCluster& cluster_;
   LocalLayout& layout_;
   const std::vector<std::string> masters_;
+  bool without_key_ = false;
 };
 
 }  // namespace

@@ -5,7 +5,7 @@ import json
 import os
 import time
 
-from harness import Cluster, attempt, main, require, run
+from harness import Cluster, attempt, main, require, run, wait_until
 
 ETCD = {"etcd1", "etcd2", "etcd3"}
 TWO = {"master1", "master2"}
@@ -106,6 +106,23 @@ def a_backup_is_restored_on_all_masters(group: Cluster) -> None:
     check(group, ETCD | TWO)
 
 
+def an_open_cluster_returns_from_the_copies_on_its_disks(group: Cluster) -> None:
+    other = Cluster(group.directory.with_name("open"), group.binaries)
+    with other.running("--open", "--chunkservers=1"):
+        other.cairn("mkdir", "/kept")
+        index = other.json("status")["log_index"]
+
+        def copied() -> bool:
+            shown = run(group.binaries / "cairn-master", "--data", other.directory / "none/none",
+                        "--show-copies", other.data("cs1"))
+            return any(each["log_index"] >= int(index) for each in json.loads(shown)["copies"])
+
+        require(wait_until(copied, 60, 0.5), "no copy has the change")
+        other.wipe("master")
+        other.cairn("up", "--recover", "--yes")
+        other.cairn("stat", "/kept")
+
+
 def several_masters_become_one(group: Cluster) -> None:
     group.cairn("up", "--masters=1")
     check(group, {"master"})
@@ -115,4 +132,4 @@ if __name__ == "__main__":
     main(a_missing_etcd_is_named_before_anything_is_made, one_master_becomes_several, a_master_is_removed,
          a_wiped_etcd_member_counts_for_the_quorum_again, everything_restarts,
          the_printed_steps_recover_a_lost_etcd, a_backup_is_restored_on_all_masters,
-         several_masters_become_one, etcd=True)
+         an_open_cluster_returns_from_the_copies_on_its_disks, several_masters_become_one, etcd=True)
