@@ -246,7 +246,7 @@ class FileDataHandle final : public FileData {
   }
   Status FlushDurable() override {
     const FileLock lock(file_->monitor);
-    return file_->pipeline.syncer().FlushDurable();
+    return file_->pipeline.syncer().FlushDurable([this] { return file_->reader.recall_waits(); });
   }
   void StartSync() override {
     const FileLock lock(file_->monitor);

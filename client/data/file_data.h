@@ -79,7 +79,8 @@ class FileData {
   virtual void Detach() = 0;
   // Only while it is detached.
   virtual void SetChunkBytes(uint64_t bytes) {}
-  // While a recall waits for the reads of this file, they do not queue behind those of other files.
+  // While a recall waits for the reads of this file, they do not queue behind those of other files, and a
+  // sync that only the return of the lease can help fails with kLeaseLost.
   virtual void ExpediteReads(bool expedite) {}
 
   virtual uint64_t Size() const = 0;   // with buffered growth

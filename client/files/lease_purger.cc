@@ -83,7 +83,9 @@ void LeasePurger::DropLost(std::vector<Exposure> exposures) {
       MutexLock lock(file->mu);
       if (!AttachedToLostLease(*file) && !lost.contains(file->inode)) continue;
     }
+    file->data->ExpediteReads(true);
     CloseGate(*file, Patience::kUnlimited);
+    file->data->ExpediteReads(false);
     if (MutexLock lock(file->mu); AttachedToLostLease(*file)) EndLease(*file, FileLease::Reason::kLost);
     OpenGate(*file);
   }

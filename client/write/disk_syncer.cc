@@ -40,10 +40,10 @@ DiskSyncer::DiskSyncer(const FileDataOptions& options, Transport& transport, Fil
       flusher_(flusher),
       stalls_(stalls) {}
 
-Status DiskSyncer::FlushDurable() {
+Status DiskSyncer::FlushDurable(std::function<bool()> lease_wanted) {
   if (!lease_.lost().ok()) return lease_.lost();
   if (lease_.detached()) return Status(StatusCode::kLeaseLost, "no lease is held");
-  Sync sync{.attachment = lease_.attachment()};
+  Sync sync{.attachment = lease_.attachment(), .lease_wanted = std::move(lease_wanted)};
   if (lease_.writing()) CAIRN_RETURN_IF_ERROR(FlushWithEarlyRound(sync));
   CAIRN_RETURN_IF_ERROR(layout_.LoadAll());
   // What is written from now on is not waited for.
@@ -280,9 +280,16 @@ Status DiskSyncer::WaitForRound(Sync& sync) {
   const int64_t began_ns = monitor_.Now();
   while (!AllFinished(sync) && !round.unanswered.empty() && monitor_.Now() < round.repeat_ns) {
     CAIRN_RETURN_IF_ERROR(CheckTimeout(sync));
-    // Silent servers may have been removed since a closed chunk was looked up.
-    const bool silent = monitor_.Now() - std::max(began_ns, sync.alive_ns) > PatienceNanos(options_) / 2;
-    if (silent && chunks_.at(sync.pending.back()).writer == nullptr) break;
+    const int64_t silent_ns = stalls_.Waited(std::max(began_ns, sync.alive_ns), monitor_.Now());
+    if (silent_ns > PatienceNanos(options_) / 3 && !stalls_.MasterAway()) {
+      // They do not even answer probes, and their flushes would time out only much later.
+      for (const auto& [server, unanswered] : round.unanswered) {
+        round.failures.try_emplace(server, StatusCode::kTimeout, "no answer in time");
+        sync.failing_since.try_emplace(server, began_ns);
+      }
+      round.early = false;
+      break;
+    }
     if (WaitForDisks(round.repeat_ns)) return Interruption("the disks of the write quorum");
     CAIRN_RETURN_IF_ERROR(CheckLease(sync));
     for (auto& [server, unanswered] : round.unanswered)
@@ -329,6 +336,9 @@ Status DiskSyncer::PrepareRetry(Sync& sync, const FlushRound& ended) {
   for (const uint64_t index : sync.pending) {
     ChunkState& chunk = chunks_.at(index);
     if (chunk.writer == nullptr) {
+      // One that is announced and unused gets other members only after the lease has gone back.
+      if (lease_.writing() && chunk.writable_under(lease_.epoch()) && sync.lease_wanted())
+        return LeaseGivenBack();
       elsewhere.push_back(index);
       continue;
     }

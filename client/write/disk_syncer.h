@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <span>
@@ -34,8 +35,8 @@ class DiskSyncer {
              const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout, ChunkTable& chunks,
              CommitTracker& commits, Membership& membership, Flusher& flusher, StallClock& stalls);
 
-  // See FileData.
-  Status FlushDurable() CAIRN_REQUIRES(FileRole::kLock);
+  // See FileData. `lease_wanted`: a recall, or the end of a lost lease, waits for this call.
+  Status FlushDurable(std::function<bool()> lease_wanted) CAIRN_REQUIRES(FileRole::kLock);
   void StartSync() CAIRN_REQUIRES(FileRole::kLock);
 
  private:
@@ -60,6 +61,7 @@ class DiskSyncer {
   // One call of FlushDurable.
   struct Sync {
     uint64_t attachment = 0;
+    std::function<bool()> lease_wanted;
     FlushTargets targets;
     std::vector<uint64_t> pending;  // indexes of the chunks that were not seen to be durable yet
     std::shared_ptr<FlushRound> round;

@@ -37,6 +37,8 @@ class StallClock {
   bool Expired(int64_t progress_ns) CAIRN_REQUIRES(FileRole::kLock) {
     return Expired(progress_ns, options_.write_timeout_ms);
   }
+  // Then silent servers prove nothing: the fault is probably in this client's network.
+  bool MasterAway() const { return master_.Away(); }
 
  private:
   const FileDataOptions& options_;

@@ -57,7 +57,7 @@ CANARIES = [
            "node->has_attr = false;", 'node->has_attr = Broken("repeated_truncation_voids_the_size");',
            "client_test", "SessionTest.AnAppendFollowsATruncation*"),
     Canary("sync_looks_past_silent_servers", "client/write/disk_syncer.cc",
-           "if (silent &&", 'if (silent && !Broken("sync_looks_past_silent_servers") &&',
+           "&& !stalls_.MasterAway())", '&& !stalls_.MasterAway() && !Broken("sync_looks_past_silent_servers"))',
            "client_data_test", "FileDataSync.ARemovedServerThatIsSilent*"),
     Canary("close_commits_a_hole", "client/files/commit_sender.cc",
            "if (!EndsInHole(*file) ||", 'if (!EndsInHole(*file) || Broken("close_commits_a_hole") ||',

@@ -189,6 +189,33 @@ TEST(FileDataSync, ARemovedServerThatIsSilentDoesNotFailIt) {
   EXPECT_EQ(file->FlushDurable().ToString(), "ok");
 }
 
+TEST(FileDataSync, AMemberThatFallsSilentAfterItsWritesIsReplaced) {
+  FakeCluster cluster({.servers = 4, .quorum = 3, .data = {.write_timeout_ms = 4'000}});
+  auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  ASSERT_TRUE(file->Write(0, Pattern(1000, 17), kNow).ok());
+  ASSERT_TRUE(file->Flush().ok());
+  cluster.server(3).Hold();
+  const std::jthread removal([&] {
+    EXPECT_TRUE(FakeCluster::Eventually([&] { return cluster.master().replacements() > 0; }));
+    cluster.Kill(3);
+  });
+  EXPECT_EQ(file->FlushDurable().ToString(), "ok");
+}
+
+TEST(FileDataSync, ItLetsARecallPassIfAnAnnouncedChunkLacksItsQuorum) {
+  FakeCluster cluster({.quorum = 3, .data = {.write_timeout_ms = 4'000}});
+  auto file = cluster.NewFile();
+  cluster.OpenForWriting(*file);
+  ASSERT_TRUE(file->Write(0, Pattern(1000, 18), kNow).ok());
+  ASSERT_EQ(cluster.Release(*file).ToString(), "ok");
+  const Epoch lease = cluster.master().NewLease();
+  file->AttachWrite(lease, 1000, cluster.master().Announce(InodeId(7), lease, 0, 1, {}).value());
+  cluster.Kill(3);
+  file->ExpediteReads(true);
+  EXPECT_EQ(file->FlushDurable().code(), StatusCode::kLeaseLost);
+}
+
 TEST(FileDataSync, ASyncEndsWhenItsFileIsGone) {
   FakeCluster cluster({.servers = 4});
   auto file = cluster.NewFile();
