@@ -2,7 +2,7 @@
 cairn_library(cairn_cli_local
   SOURCES core/config.cc core/context.cc core/format.cc core/json_file.cc core/parse.cc core/policy_text.cc
           local/cluster.cc local/down.cc core/layout.cc local/mount_exit.cc local/mount_restart.cc local/mount_status.cc core/process.cc core/signals.cc local/status.cc local/up.cc
-          etcd/certificates.cc etcd/members.cc local/etcd_members.cc local/gateway.cc local/masters.cc local/waiting.cc
+          etcd/certificates.cc etcd/members.cc local/etcd_members.cc local/gateway.cc local/masters.cc core/waiting.cc
           admin/admin_client.cc admin/status_text.cc admin/cold_text.cc admin/security_text.cc admin/status_check.cc admin/group_text.cc admin/master_router.cc core/mount_query.cc
   DEPS cairn_admin_token cairn_client_base cairn_daemon cairn_discovery cairn_identity cairn_mountpoint cairn_grpc cairn_grpc_channel cairn_json_names cairn_proto_text cairn_net cairn_config fmt::fmt)
 cairn_cold_code(cairn_cli_local)
@@ -12,7 +12,7 @@ cairn_library(cairn_cli_machine
   SOURCES machine/address.cc machine/address_relay.cc
           machine/changes.cc machine/checks.cc machine/cluster_link.cc machine/config_edits.cc machine/credentials.cc machine/disks.cc
           machine/master_plan.cc machine/master_role.cc machine/mounts.cc machine/network.cc machine/services.cc machine/set_up.cc
-          machine/sync.cc machine/system.cc machine/commands.cc machine/registry_commands.cc
+          machine/sync.cc core/system.cc machine/commands.cc machine/registry_commands.cc
           machine/former_machines.cc machine/hanging_mounts.cc machine/recover.cc machine/recovery_facts.cc machine/recovery_steps.cc
           local/recover.cc recovery/recovery_plan.cc recovery/recovery_report.cc recovery/source_finder.cc
   DEPS cairn_cli_local OpenSSL::Crypto nlohmann_json::nlohmann_json)

@@ -7,8 +7,8 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "cli/core/system.h"
 #include "cli/doctor/checks.h"
-#include "cli/machine/system.h"
 #include "common/config_file.h"
 #include "common/input_text.h"
 

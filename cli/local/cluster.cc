@@ -17,7 +17,7 @@
 #include "cli/core/policy_text.h"
 #include "cli/core/process.h"
 #include "cli/local/etcd_members.h"
-#include "cli/local/waiting.h"
+#include "cli/core/waiting.h"
 #include "common/admin_token.h"
 #include "common/daemon.h"
 #include "common/escape.h"

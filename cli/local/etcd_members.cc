@@ -9,9 +9,9 @@
 #include <cstdlib>
 
 #include "cli/core/process.h"
+#include "cli/core/waiting.h"
 #include "cli/etcd/certificates.h"
 #include "cli/etcd/members.h"
-#include "cli/local/waiting.h"
 #include "common/clock.h"
 #include "common/daemon.h"
 #include "common/durable_files.h"

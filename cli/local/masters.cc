@@ -14,8 +14,8 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/process.h"
+#include "cli/core/waiting.h"
 #include "cli/local/etcd_members.h"
-#include "cli/local/waiting.h"
 #include "common/admin_token.h"
 #include "common/durable_files.h"
 #include "common/escape.h"

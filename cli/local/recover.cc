@@ -10,10 +10,10 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/config.h"
+#include "cli/core/system.h"
 #include "cli/local/cluster.h"
 #include "cli/local/up.h"
 #include "cli/machine/disks.h"
-#include "cli/machine/system.h"
 #include "cli/recovery/recovery_report.h"
 #include "cli/recovery/source_finder.h"
 #include "common/clock.h"

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "cli/core/system.h"
 #include "cli/etcd/certificates.h"
 #include "cli/etcd/members.h"
 #include "cli/machine/address_relay.h"
@@ -17,7 +18,6 @@
 #include "cli/machine/network.h"
 #include "cli/machine/services.h"
 #include "cli/machine/sync.h"
-#include "cli/machine/system.h"
 #include "common/identity/machine.h"
 
 namespace cairn::cli {

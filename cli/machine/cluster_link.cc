@@ -6,8 +6,8 @@
 
 #include "cli/core/context.h"
 #include "cli/core/json_file.h"
+#include "cli/core/system.h"
 #include "cli/machine/layout.h"
-#include "cli/machine/system.h"
 #include "common/config/default_cluster.h"
 #include "common/identity/join_client.h"
 #include "common/identity/machine.h"

@@ -5,10 +5,10 @@
 #include <filesystem>
 
 #include "cli/core/context.h"
+#include "cli/core/system.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/services.h"
-#include "cli/machine/system.h"
 #include "common/identity/join.h"
 #include "common/identity/machine.h"
 #include "common/input_text.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/machine/system.h"
+#include "cli/core/system.h"
 
 namespace cairn::cli {
 

@@ -1,9 +1,9 @@
 #include "cli/machine/hanging_mounts.h"
 
-#include "cli/local/waiting.h"
+#include "cli/core/system.h"
+#include "cli/core/waiting.h"
 #include "cli/machine/config_edits.h"
 #include "cli/machine/layout.h"
-#include "cli/machine/system.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {

@@ -12,9 +12,9 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "cli/core/waiting.h"
 #include "cli/etcd/certificates.h"
 #include "cli/etcd/members.h"
-#include "cli/local/waiting.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_plan.h"

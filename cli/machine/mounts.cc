@@ -2,11 +2,11 @@
 
 #include <fmt/format.h>
 
+#include "cli/core/system.h"
 #include "cli/machine/config_edits.h"
 #include "cli/machine/hanging_mounts.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/services.h"
-#include "cli/machine/system.h"
 
 namespace cairn::cli {
 namespace {

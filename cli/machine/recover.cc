@@ -7,12 +7,12 @@
 #include <ostream>
 
 #include "cli/core/json_file.h"
+#include "cli/core/system.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
 #include "cli/machine/recovery_facts.h"
 #include "cli/machine/recovery_steps.h"
 #include "cli/machine/set_up.h"
-#include "cli/machine/system.h"
 #include "cli/recovery/recovery_report.h"
 #include "common/durable_files.h"
 #include "common/json_names.h"

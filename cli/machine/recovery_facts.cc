@@ -13,12 +13,12 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/context.h"
+#include "cli/core/system.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/credentials.h"
 #include "cli/machine/disks.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/network.h"
-#include "cli/machine/system.h"
 #include "cli/recovery/source_finder.h"
 #include "common/admin_token.h"
 #include "common/clock.h"

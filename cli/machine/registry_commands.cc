@@ -14,7 +14,7 @@
 #include "cli/core/config.h"
 #include "cli/core/format.h"
 #include "cli/core/json_text.h"
-#include "cli/local/waiting.h"
+#include "cli/core/waiting.h"
 #include "common/identity/machine.h"
 #include "common/quantity.h"
 #include "common/terminal.h"

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "cli/core/system.h"
 #include "cli/machine/checks.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/credentials.h"
@@ -17,7 +18,6 @@
 #include "cli/machine/registry_commands.h"
 #include "cli/machine/services.h"
 #include "cli/machine/sync.h"
-#include "cli/machine/system.h"
 #include "common/identity/local_identity.h"
 #include "common/identity/machine.h"
 #include "common/identity/token.h"

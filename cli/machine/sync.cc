@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cli/core/system.h"
 #include "cli/machine/address.h"
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/config_edits.h"
@@ -10,7 +11,6 @@
 #include "cli/machine/master_role.h"
 #include "cli/machine/mounts.h"
 #include "cli/machine/services.h"
-#include "cli/machine/system.h"
 #include "common/clock.h"
 #include "common/escape.h"
 

@@ -13,7 +13,7 @@
 
 #include "cli/core/context.h"
 #include "cli/core/json_file.h"
-#include "cli/machine/system.h"
+#include "cli/core/system.h"
 #include "common/config/default_cluster.h"
 #include "common/discovery/own_mount.h"
 
@@ -57,7 +57,7 @@ class ScratchDirectory {
  private:
   static UniqueFd Lock(const std::string& path) {
     UniqueFd directory(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    struct stat found{};
+    struct stat found {};
     const bool own = directory && fstat(directory.fd(), &found) == 0 && found.st_uid == geteuid();
     return own && flock(directory.fd(), LOCK_EX | LOCK_NB) == 0 ? std::move(directory) : UniqueFd();
   }

@@ -355,6 +355,8 @@ class Tour:
         self.run("machine join", token, "--dry-run", "--name", NAME, codes=(1, 2))
         for command in ("machine sync", "machine leave"):
             self.run(command, "--dry-run", codes=(0, 3))
+        self.run("machine move", "--dry-run", "--address", NAME, codes=(1, 2))
+        self.run("machine recover", "--dry-run", "--name", NAME, codes=(1, 2))
 
     def recovery(self):
         self.run("quarantine list")

@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "cli/machine/changes.h"
-#include "cli/machine/system.h"
+#include "cli/core/system.h"
 #include "common/config_file.h"
 #include "common/input_text.h"
 

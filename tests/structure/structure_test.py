@@ -26,6 +26,7 @@ MAY_CALL_SOCKETS = {
     "common/net/stream.cc",
     "common/net/zero_copy_sender.cc",  # part of the TCP stream
     "common/net/local_socket.cc",  # Unix socket
+    "cli/machine/address_relay.cc",  # passes on etcd's bytes, which are not Cairn's frames
     "common/readiness.cc",  # Unix socket
     "fuse/mount_status.cc",  # Unix socket
     "fuse/kernel_protocol.cc",  # /dev/fuse
@@ -35,6 +36,7 @@ TEXT_DECISION = re.compile(
     r"(?:message|what)\(\)\)?\.(?:r?find|starts_with|ends_with)\(|message\(\) ==|find\(std::strerror")
 MAY_DECIDE_BY_TEXT = {
     "common/status.cc",  # not to repeat a path
+    "master/recovery/store_survey.cc",  # only shortens a message
     "common/daemon_flags.cc",  # CLI11 names the option only there
 }
 # Names from the code that users do not know. docs/glossary.md gives the words to use instead.

@@ -1,4 +1,4 @@
-#include "cli/local/waiting.h"
+#include "cli/core/waiting.h"
 
 #include <sys/wait.h>
 
