@@ -52,10 +52,10 @@ constexpr uint64_t kNearFullPercent = 10;  // free
 constexpr uint32_t kFlapping = 3;
 constexpr uint32_t kRecentEvents = 8;
 
-std::string DiskState(const proto::DiskInfo& disk) {
+std::string DiskState(const proto::DiskInfo& disk, bool drained) {
   if (disk.failed()) return disk.read_only() ? "read-only" : "failed";
   if (IsHung(disk)) return "hung";
-  if (disk.draining()) return disk.chunks() == 0 ? "drained" : "draining";
+  if (disk.draining()) return drained ? "drained" : "draining";
   if (!TakesNewChunks(disk)) return "full";
   return disk.amnesic() ? "amnesic" : "ok";
 }
@@ -132,8 +132,10 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
     one->set_total_bytes(disk.total_bytes());
     one->set_free_bytes(disk.free_bytes());
     one->set_used_bytes(disk.used_bytes());
-    one->set_state(DiskState(disk));
+    const bool drained = disk.draining() && deps.server_keeper.Drained(server.id, disk);
+    one->set_state(DiskState(disk, drained));
     one->set_problem(disk.draining() && !disk.failed() ? disk.drain_note() : disk.problem());
+    if (one->state() == "draining" && disk.chunks() == 0) one->set_problem("its copy of the metadata is being written to another disk");
     one->set_storage_class(disk.storage_class());
     one->set_chunks(disk.chunks());
     if (disk.has_scrub()) *one->mutable_scrub() = disk.scrub();

@@ -106,7 +106,7 @@ void ServerKeeper::TellDrainedDisks(const ServerInfo& server) {
       continue;
     }
     for (const proto::DiskInfo& disk : server.disks) {
-      if (disk.disk_uuid() != record.disk_uuid() || !disk.draining() || disk.failed() || disk.chunks() > 0) continue;
+      if (disk.disk_uuid() != record.disk_uuid() || !disk.draining() || disk.failed() || !Drained(server.id, disk)) continue;
       if (!drained_told_.insert(disk.disk_uuid()).second) continue;
       deps_.events.Add(Severity::kInfo, "disk.drained",
                        ToString(server.id) + ": disk " + disk.path() + " (" + disk.disk_uuid() +
@@ -156,6 +156,10 @@ ChunkId ServerKeeper::FirstChunk(ServerId server) {
   list.first = found.empty() ? ChunkId{} : found.front();
   if (found.empty()) list.empty_until_ns = deps_.time.now() + kEmptyNanos;
   return list.first;
+}
+
+bool ServerKeeper::Drained(ServerId server, const proto::DiskInfo& disk) const {
+  return disk.chunks() == 0 && !deps_.copies.AwaitsSuccessor(server, disk.path());
 }
 
 bool ServerKeeper::Drained(ServerId server) {

@@ -62,6 +62,7 @@ class ServerKeeper {
   void OnHeartbeat(const ServerInfo& server, const proto::Heartbeat& heartbeat, proto::HeartbeatReply* reply);
   // A draining server that no chunk lists any more, nor can once clients have brought back the end of the log.
   bool Drained(ServerId server);
+  bool Drained(ServerId server, const proto::DiskInfo& disk) const;
   // Maintenances keep their remaining time.
   void OnClockJump(int64_t jump_seconds);
   void Tick();

@@ -247,4 +247,16 @@ bool CopyKeeper::AwaitsSuccessor(ServerId server) const {
   });
 }
 
+bool CopyKeeper::AwaitsSuccessor(ServerId server, const std::string& disk) const {
+  const auto host = table_.hosts.find(server);
+  if (host == table_.hosts.end() || !IsHolder(server) || !host->second.problem.empty()) return false;
+  if (!host->second.listed_for_ns) return true;
+  bool here = false;
+  for (const auto& [id, copy] : host->second.copies) {
+    if (copy.usable() && copy.disk != disk) return false;
+    here = here || copy.usable();
+  }
+  return here;
+}
+
 }  // namespace cairn::master

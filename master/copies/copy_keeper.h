@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "master/copies/copy_sender.h"
@@ -31,6 +32,8 @@ class CopyKeeper {
   bool Lacks(uint64_t log_index) const;
   // It is leaving, and another server is about to have its copy.
   bool AwaitsSuccessor(ServerId server) const;
+  // That disk has the server's only complete copy, and the server can still write another.
+  bool AwaitsSuccessor(ServerId server, const std::string& disk) const;
 
   const CopyTable& table() const { return table_; }
   const CopySender::Deps& deps() const { return deps_; }
