@@ -220,7 +220,7 @@ void AddGroupFlags(CLI::App* app, cairn::DaemonFlags& parser, Flags* flags) {
     return app->add_flag(name, chosen, help)->excludes("--restore", "--accept-rollback")->configurable(false);
   };
   command("--show-position", flags->show_position, "Print how much of the log this data directory holds, then exit");
-  app->add_option("--show-store", flags->survey.path, "Print as JSON how far this store or backup reaches, or each one in this directory, then exit")
+  app->add_option("--show-store", flags->survey.path, "Print as JSON how far this store, backup or copy reaches, or each one in this directory, then exit")
       ->configurable(false);
   app->add_flag("--verify-store", flags->survey.verify, "Also read all its tables")->needs("--show-store")->configurable(false);
   command("--leave-etcd", flags->leave_etcd, "With all masters stopped: close the log and make this a single master's directory, then exit")

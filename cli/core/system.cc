@@ -56,9 +56,15 @@ Result<std::optional<std::string>> ReadIfOpened(const UniqueFd& file, const std:
   return std::optional(std::move(content));
 }
 
-Result<int> AwaitProgramExit(pid_t pid, int64_t timeout_ms) {
+Result<int> AwaitProgramExit(pid_t pid, int64_t timeout_ms, int errors_fd, const ProgramWatch& watch) {
   constexpr int kPollMs = 5;
+  int64_t reported_ms = 0;
   for (int64_t waited_ms = 0; waited_ms < timeout_ms; waited_ms += kPollMs) {
+    if (watch.report && waited_ms - reported_ms >= watch.interval_ms) {
+      reported_ms = waited_ms;
+      const auto errors = ReadFromStart(errors_fd, "");
+      watch.report(errors.ok() ? std::string(TrimPadding(*errors)) : "", waited_ms / 1000);
+    }
     int status = 0;
     const pid_t ended = waitpid(pid, &status, WNOHANG);
     if (ended < 0) return ErrnoStatus(errno, "wait");
@@ -150,7 +156,7 @@ Result<std::string> FindProgram(const std::string& name) {
 }
 
 Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int64_t timeout_ms,
-                                 const std::string& input) {
+                                 const std::string& input, const ProgramWatch& watch) {
   std::string program = arguments.front();
   if (!program.starts_with('/')) {
     CAIRN_ASSIGN_OR_RETURN(program, FindProgram(program));
@@ -174,7 +180,7 @@ Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int6
   const int error = posix_spawn(&pid, program.c_str(), &actions, nullptr, words.data(), environ);
   posix_spawn_file_actions_destroy(&actions);
   if (error != 0) return ErrnoStatus(error, "start " + program);
-  const auto exit_code = AwaitProgramExit(pid, timeout_ms);
+  const auto exit_code = AwaitProgramExit(pid, timeout_ms, streams[2].fd(), watch);
   if (!exit_code.ok()) return exit_code.status().WithContext(fmt::to_string(fmt::join(arguments, " ")));
   CAIRN_ASSIGN_OR_RETURN(const std::string output,
                          ReadFromStart(streams[1].fd(), "the output of " + program));

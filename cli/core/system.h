@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -20,10 +21,14 @@ struct ProgramResult {
   std::string output;  // both without white space at the ends
   std::string errors;
 };
+struct ProgramWatch {
+  int64_t interval_ms = 10'000;
+  std::function<void(const std::string& errors, int64_t seconds)> report;  // with what it has printed so far
+};
 // Searches this program's directory, PATH and /sbin.
 Result<std::string> FindProgram(const std::string& name);
 Result<ProgramResult> RunProgram(const std::vector<std::string>& arguments, int64_t timeout_ms,
-                                 const std::string& input = "");
+                                 const std::string& input = "", const ProgramWatch& watch = {});
 // Its output, or an error if it fails.
 Result<std::string> Systemctl(std::vector<std::string> arguments);
 Result<std::string> UnitProperty(const std::string& unit, const std::string& property);

@@ -40,7 +40,8 @@ Status RunMasterTool(const std::vector<std::string>& flags, MasterReads reads = 
     line.insert(line.end(), {"--inh-caps", "+dac_read_search", "--ambient-caps", "+dac_read_search"});
   line.insert(line.end(), {program, "--data", kMasterDirectory});
   line.insert(line.end(), flags.begin(), flags.end());
-  CAIRN_ASSIGN_OR_RETURN(const ProgramResult result, RunProgram(line, kWholeStoreTimeoutMs));
+  CAIRN_ASSIGN_OR_RETURN(const ProgramResult result,
+                         RunProgram(line, kWholeStoreTimeoutMs, "", MasterProgress()));
   if (result.exit_code == 0) return Status::Ok();
   return {result.exit_code == kExitInUse ? StatusCode::kBusy : StatusCode::kFailedPrecondition,
           "cairn-master failed: " + MasterComplaint(result.errors)};

@@ -1,28 +1,22 @@
 #include "cli/recovery/source_finder.h"
 
-#include <fcntl.h>
 #include <google/protobuf/util/json_util.h>
-#include <sys/file.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <filesystem>
+#include <iostream>
 #include <nlohmann/json.hpp>
 
 #include "cli/core/context.h"
 #include "cli/core/json_file.h"
 #include "cli/core/system.h"
-#include "common/config/default_cluster.h"
 #include "common/discovery/own_mount.h"
+#include "common/escape.h"
 
 namespace cairn::cli {
 namespace {
 
 constexpr int64_t kListBackupsMs = 120'000;
 constexpr char kCopiesFolder[] = "/metadata-copies";
-constexpr char kScratchPrefix[] = "cairn-recover-";
 // cairn-master wants one, and does not look at it for these commands.
 constexpr char kNoDataDirectory[] = "/nonexistent/cairn";
 
@@ -33,47 +27,14 @@ proto::StoreSurvey UnreadableSource(const std::string& path, const std::string& 
   return survey;
 }
 
-// Removed with this object, or by the next one after a kill.
-class ScratchDirectory {
- public:
-  ScratchDirectory() = default;
-  ScratchDirectory(const ScratchDirectory&) = delete;
-  ScratchDirectory& operator=(const ScratchDirectory&) = delete;
-  ~ScratchDirectory() {
-    std::error_code error;
-    if (lock_) std::filesystem::remove_all(path_, error);
+std::string LastLogMessage(const std::string& log) {
+  std::string line = log.substr(log.rfind('\n') + 1);
+  for (const std::string_view end_of_prefix : {"] error: ", "] warning: ", "] info: "}) {
+    if (const size_t at = line.find(end_of_prefix); at != std::string::npos)
+      return line.substr(at + end_of_prefix.size());
   }
-
-  Status Create() {
-    std::string parent = config::Environment("TMPDIR");
-    if (parent.empty()) parent = access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
-    RemoveAbandoned(parent);
-    path_ = parent + "/" + kScratchPrefix + "XXXXXX";
-    if (mkdtemp(path_.data()) != nullptr) lock_ = Lock(path_);
-    return lock_ ? Status::Ok() : ErrnoStatus(errno, "create a directory in " + parent);
-  }
-  const std::string& path() const { return path_; }
-
- private:
-  static UniqueFd Lock(const std::string& path) {
-    UniqueFd directory(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    struct stat found {};
-    const bool own = directory && fstat(directory.fd(), &found) == 0 && found.st_uid == geteuid();
-    return own && flock(directory.fd(), LOCK_EX | LOCK_NB) == 0 ? std::move(directory) : UniqueFd();
-  }
-
-  static void RemoveAbandoned(const std::string& parent) {
-    const auto names = NamesInDirectory(parent);
-    for (const std::string& name : names.ok() ? *names : std::vector<std::string>()) {
-      const std::filesystem::path path = std::filesystem::path(parent) / name;
-      if (!name.starts_with(kScratchPrefix) || name.size() != sizeof(kScratchPrefix) + 5) continue;
-      if (std::error_code error; const UniqueFd held = Lock(path)) std::filesystem::remove_all(path, error);
-    }
-  }
-
-  std::string path_;
-  UniqueFd lock_;
-};
+  return line;
+}
 
 proto::StoreSurvey SurveyOfCopy(const nlohmann::json& copy) {
   proto::StoreSurvey survey;
@@ -92,18 +53,21 @@ proto::StoreSurvey SurveyOfCopy(const nlohmann::json& copy) {
 }  // namespace
 
 std::string MasterComplaint(const std::string& errors) {
-  const std::string text = errors.substr(0, errors.find("\nRun with --help"));
-  std::string line = text.substr(text.rfind('\n') + 1);
-  constexpr std::string_view kEndOfPrefix = "] error: ";
-  if (const size_t at = line.find(kEndOfPrefix); at != std::string::npos)
-    line.erase(0, at + kEndOfPrefix.size());
+  const std::string line = LastLogMessage(errors.substr(0, errors.find("\nRun with --help")));
   return line.empty() ? "cairn-master ended without a word" : line;
 }
 
+ProgramWatch MasterProgress() {
+  return {.report = [](const std::string& errors, int64_t seconds) {
+    const std::string line = LastLogMessage(errors);
+    std::cerr << "after " << seconds << " s: " << (line.empty() ? "reading the metadata" : EscapeLine(line))
+              << std::endl;
+  }};
+}
+
 Result<std::string> SourceFinder::AskMasterProgram(std::vector<std::string> flags, int64_t timeout_ms) const {
-  if (std::ranges::count(flags, "--data") == 0) flags.insert(flags.end(), {"--data", kNoDataDirectory});
-  flags.insert(flags.begin(), {"cairn-master", "--cluster-key-file", key_file_});
-  CAIRN_ASSIGN_OR_RETURN(const ProgramResult result, RunProgram(flags, timeout_ms));
+  flags.insert(flags.begin(), {"cairn-master", "--cluster-key-file", key_file_, "--data", kNoDataDirectory});
+  CAIRN_ASSIGN_OR_RETURN(const ProgramResult result, RunProgram(flags, timeout_ms, "", MasterProgress()));
   if (result.exit_code == 0) return result.output;
   return Status(result.exit_code == kExitUsage ? StatusCode::kInvalidArgument : StatusCode::kIoError,
                 MasterComplaint(result.errors));
@@ -190,41 +154,27 @@ Status SourceFinder::AddGiven(const std::string& path) {
   return {StatusCode::kNotFound, "--from: " + path + " is neither a backup nor a directory of backups"};
 }
 
-Status SourceFinder::UnpackCopy(proto::StoreSurvey* copy) const {
-  ScratchDirectory scratch;
-  CAIRN_RETURN_IF_ERROR(scratch.Create());
-  CAIRN_RETURN_IF_ERROR(
-      AskMasterProgram({"--data", scratch.path(), "--restore", copy->path()}, kWholeStoreTimeoutMs).status());
-  const auto unpacked = Survey(scratch.path() + "/meta", {}, kWholeStoreTimeoutMs);
-  if (unpacked.empty() || unpacked.front().condition() != proto::StoreSurvey::INTACT)
-    return {StatusCode::kCorrupt, unpacked.empty() ? "it gives no store" : unpacked.front().problem()};
-  *copy->mutable_masters() = unpacked.front().masters();
-  copy->set_open(unpacked.front().open());
-  copy->set_key_problem(unpacked.front().key_problem());
-  return Status::Ok();
-}
-
 Status SourceFinder::ExamineChoice() {
   while (const auto chosen = ChooseRecoverySource(facts_)) {
     RecoverySource& source = facts_.sources[*chosen];
     if (std::exchange(source.examined, true)) break;
     const std::string path = source.survey.path();
-    Status read;
-    if (source.kind == RecoverySource::kCopy) {
-      read = UnpackCopy(&source.survey);
-    } else {
-      const auto verified = Survey(path, {"--verify-store"}, kWholeStoreTimeoutMs);
-      source.survey = verified.empty() ? UnreadableSource(path, "it is gone") : verified.front();
-      if (source.survey.condition() == proto::StoreSurvey::UNREADABLE)
-        read = {StatusCode::kIoError, source.survey.problem()};
+    const auto verified = Survey(path, {"--verify-store"}, kWholeStoreTimeoutMs);
+    const proto::StoreSurvey read =
+        verified.empty() ? UnreadableSource(path, "it is gone") : verified.front();
+    const bool copy = source.kind == RecoverySource::kCopy;
+    // That may pass, and an older source would lose data for good. A copy's checksums were right just now.
+    if (copy ? read.condition() != proto::StoreSurvey::INTACT
+             : read.condition() == proto::StoreSurvey::UNREADABLE) {
+      return {StatusCode::kIoError, "the newest metadata, " + path + ", cannot be read (" + read.problem() +
+                                        "); repair that, or name other metadata with --from"};
     }
-    // That may pass, and an older source would lose data for good.
-    if (!read.ok()) {
-      return {StatusCode::kIoError,
-              "the newest metadata, " + path + ", cannot be read (" + read.message() + "); " +
-                  (source.kind == RecoverySource::kCopy ? "if room is lacking, set TMPDIR; otherwise"
-                                                        : "repair that, or") +
-                  " name other metadata with --from"};
+    if (copy) {
+      *source.survey.mutable_masters() = read.masters();
+      source.survey.set_open(read.open());
+      source.survey.set_key_problem(read.key_problem());
+    } else {
+      source.survey = read;
     }
   }
   return Interrupted() ? Status(StatusCode::kInterrupted, "interrupted") : Status::Ok();

@@ -1,5 +1,5 @@
 // Adds the metadata that this machine can read to a recovery's facts. `cairn-master` does the reading, so a
-// share that hangs costs only a timeout. Nothing is changed, apart from a scratch directory.
+// share that hangs costs only a timeout. Nothing is changed.
 //
 //   finder.AddStore(...); finder.AddBackups(...); finder.AddCopies(...);
 //   finder.AddGiven(...);
@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "cli/core/system.h"
 #include "cli/recovery/recovery_plan.h"
 #include "common/status.h"
 
@@ -30,8 +31,8 @@ class SourceFinder {
   void AddCopies(const std::string& disk);
   // A store, a backup, a directory of them, or a copy.
   Status AddGiven(const std::string& path);
-  // Reads all of the best source, and of the next one if that is damaged. A copy is unpacked below TMPDIR,
-  // since only then does it tell which masters there were.
+  // Reads all of the best source, and of the next one if that is damaged. Only then does a copy tell which
+  // masters there were.
   Status ExamineChoice();
 
  private:
@@ -40,7 +41,6 @@ class SourceFinder {
   std::vector<proto::StoreSurvey> Survey(const std::string& path, const std::vector<std::string>& flags,
                                          int64_t timeout_ms) const;
   Status ListCopies(const std::string& disk);
-  Status UnpackCopy(proto::StoreSurvey* copy) const;
 
   const std::string key_file_;
   RecoveryFacts& facts_;
@@ -48,5 +48,7 @@ class SourceFinder {
 
 // The last thing that a failed cairn-master said, without its log's prefix.
 std::string MasterComplaint(const std::string& errors);
+// Tells on standard error how far a cairn-master that takes long has come.
+ProgramWatch MasterProgress();
 
 }  // namespace cairn::cli

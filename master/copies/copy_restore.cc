@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "common/features.h"
 #include "master/access/seal.h"
 #include "master/copies/change_journal.h"
@@ -34,6 +36,16 @@ class PieceChain {
   std::string previous_;
 };
 
+Result<std::string> ChangesWithPrefixes(std::string_view changes, const std::vector<std::string>& prefixes) {
+  std::string kept;
+  while (!changes.empty()) {
+    CAIRN_ASSIGN_OR_RETURN(const EncodedChange change, TakeChange(&changes));
+    const auto matches = [&change](const std::string& prefix) { return change.key.starts_with(prefix); };
+    if (change.family == Family::kMeta && std::ranges::any_of(prefixes, matches)) AppendChange(change, &kept);
+  }
+  return kept;
+}
+
 }  // namespace
 
 CheckedCopy CheckCopy(const NextPiece& next, const std::string& cluster_key) {
@@ -55,7 +67,7 @@ CheckedCopy CheckCopy(const NextPiece& next, const std::string& cluster_key) {
 }
 
 Status ApplyCopy(const NextPiece& next, const std::string& cluster_key, const CheckedCopy& checked,
-                 MetaStore* store) {
+                 MetaStore* store, const std::vector<std::string>& prefixes) {
   if (!checked.whole) return {StatusCode::kFailedPrecondition, "the copy is not complete"};
   PieceChain chain(cluster_key);
   MetaTxn txn(store->Latest());
@@ -63,7 +75,10 @@ Status ApplyCopy(const NextPiece& next, const std::string& cluster_key, const Ch
     CAIRN_ASSIGN_OR_RETURN(const std::string bytes, next());
     CAIRN_ASSIGN_OR_RETURN(const PieceParts piece, SplitPiece(bytes));
     CAIRN_ASSIGN_OR_RETURN(const std::string compressed, chain.Open(piece));
-    CAIRN_ASSIGN_OR_RETURN(const std::string changes, ExpandChanges(compressed));
+    CAIRN_ASSIGN_OR_RETURN(std::string changes, ExpandChanges(compressed));
+    if (!prefixes.empty()) {
+      CAIRN_ASSIGN_OR_RETURN(changes, ChangesWithPrefixes(changes, prefixes));
+    }
     CAIRN_RETURN_IF_ERROR(DecodeBatch(changes, &txn));
     if (pieces == checked.pieces) {
       if (piece.header.SerializeAsString() != checked.whole->SerializeAsString())

@@ -9,6 +9,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "master/store/meta_store.h"
 #include "proto/cairn/recovery.pb.h"
@@ -27,8 +28,9 @@ struct CheckedCopy {
 
 // `cluster_key` is empty for an open cluster.
 CheckedCopy CheckCopy(const NextPiece& next, const std::string& cluster_key);
-// `store` is new. It then needs the steps of a restore before it may serve.
+// `store` is new. It then needs the steps of a restore before it may serve. With `prefixes`, it gets only the
+// keys of family kMeta that begin with one of them.
 Status ApplyCopy(const NextPiece& next, const std::string& cluster_key, const CheckedCopy& checked,
-                 MetaStore* store);
+                 MetaStore* store, const std::vector<std::string>& prefixes = {});
 
 }  // namespace cairn::master

@@ -21,6 +21,7 @@
 #include "master/replication/log_client.h"
 #include "master/replication/log_position.h"
 #include "master/replication/witness.h"
+#include "master/seed/stored_copies.h"
 #include "master/service/master_server.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/lost_disks.h"
@@ -125,24 +126,36 @@ int64_t SurveyedTime(const std::filesystem::path& directory) {
   return newest;
 }
 
+std::vector<std::string> SurveyedPrefixes() {
+  return {"history/", "local/", "log/", "master/", "state/", std::string(kSecurityRecordKey), MachineKey("")};
+}
+
+void SurveyKey(const MetaStore& records, const SecurityOptions& security, Survey* survey) {
+  if (survey->open()) return;
+  const auto key = ReadClusterKey(security);
+  if (!key.ok()) {
+    survey->set_key_problem(EscapeInvalidUtf8(key.status().message()));
+  } else if (!UnsealAuthority(LoadSecurityRecord(*records.Snapshot()), *key).ok()) {
+    survey->set_key_problem("it needs another cluster key");
+  }
+}
+
+Status SurveyCopy(const CopyFiles& copy, const SecurityOptions& security, Survey* survey) {
+  CAIRN_ASSIGN_OR_RETURN(const auto records, PeekIntoCopy(copy, security, SurveyedPrefixes()));
+  CAIRN_RETURN_IF_ERROR(SurveyRecords(*records, "", survey));
+  SurveyKey(*records, security, survey);
+  return Status::Ok();
+}
+
 Status SurveyFiles(const std::filesystem::path& directory, bool verify, const MasterServerOptions& server,
                    Survey* survey) {
-  CAIRN_ASSIGN_OR_RETURN(const PeekedStore peeked,
-                         PeekIntoRocksdbStore(directory, {"history/", "local/", "log/", "master/", "state/",
-                                                          std::string(kSecurityRecordKey), MachineKey("")}));
+  CAIRN_ASSIGN_OR_RETURN(const PeekedStore peeked, PeekIntoRocksdbStore(directory, SurveyedPrefixes()));
   const bool of_master = directory.filename() == "meta";
   if (of_master && server.group.enabled() && peeked.log.ok())
     SurveyEtcd(server, peeked.records.get(), survey);
   CAIRN_RETURN_IF_ERROR(SurveyRecords(*peeked.records, of_master ? directory : "", survey));
   survey->set_unix_seconds(SurveyedTime(directory));
-  if (!survey->open()) {
-    const auto key = ReadClusterKey(server.core.security);
-    if (!key.ok()) {
-      survey->set_key_problem(EscapeInvalidUtf8(key.status().message()));
-    } else if (!UnsealAuthority(LoadSecurityRecord(*peeked.records->Latest()), *key).ok()) {
-      survey->set_key_problem("it needs another cluster key");
-    }
-  }
+  SurveyKey(*peeked.records, server.core.security, survey);
   if (verify) CAIRN_RETURN_IF_ERROR(VerifyRocksdbStore(directory));
   if (peeked.log.code() != StatusCode::kCorrupt) return peeked.log;
   survey->set_condition(Survey::SHORT_LOG);
@@ -187,7 +200,15 @@ int PrintStoreSurveys(const SurveyOptions& options, const MasterServerOptions& s
   proto::StoreSurveys all;
   const std::filesystem::path path =
       (std::filesystem::path(options.path) / "").lexically_normal().parent_path();
-  std::vector<std::filesystem::path> below = AddSurvey(path, options.verify, server, &all);
+  std::vector<std::filesystem::path> below;
+  std::error_code error;
+  if (const auto copy = CopyFiles::At(path); copy && !std::filesystem::is_directory(path, error)) {
+    Survey* const survey = all.add_stores();
+    NoteSurveyFailure(SurveyCopy(*copy, server.core.security, survey), survey);
+    survey->set_path(EscapeInvalidUtf8(path.string()));
+  } else {
+    below = AddSurvey(path, options.verify, server, &all);
+  }
   std::ranges::sort(below);
   for (const std::filesystem::path& each : below) AddSurvey(each, options.verify, server, &all);
   std::cout << MessageJson(all) << std::endl;

@@ -17,7 +17,7 @@ namespace cairn::master {
 struct MasterServerOptions;
 
 struct SurveyOptions {
-  std::string path;  // a store, a backup, or a directory of them
+  std::string path;  // a store, a backup, a directory of them, or a copy
   bool verify = false;
 };
 

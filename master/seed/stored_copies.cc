@@ -15,6 +15,7 @@
 #include "common/log.h"
 #include "master/access/cluster_key.h"
 #include "master/copies/copy_restore.h"
+#include "master/store/memory_store.h"
 #include "master/store/rocksdb_store.h"
 
 namespace cairn::master {
@@ -98,6 +99,30 @@ nlohmann::ordered_json JsonOfCopy(const FoundCopy& found) {
           {"places", std::vector<std::string>(header.places().begin(), header.places().end())}};
 }
 
+struct UsableCopy {
+  std::string key;
+  Uuid cluster;
+  CheckedCopy checked;
+};
+
+Result<UsableCopy> OpenUsableCopy(const CopyFiles& copy, const SecurityOptions& security) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string key, KeyForCopies(security));
+  CAIRN_ASSIGN_OR_RETURN(const FoundCopy found, ExamineCopy(copy, key));
+  Uuid cluster;
+  if (!found.checked.whole || !Uuid::Parse(found.checked.whole->cluster(), &cluster)) {
+    std::string advice = "use another one (--show-copies)";
+    if (found.checked.first && found.checked.stopped.code() == StatusCode::kAccessDenied) {
+      advice = found.checked.first->key_id().empty()
+                   ? "if the cluster never had security, give --cluster-key-file a name that does not exist"
+                   : "its cluster's key belongs in " + ClusterKeyPath(security);
+    }
+    return Status(StatusCode::kFailedPrecondition,
+                  fmt::format("the copy {} cannot be restored: {}; {}", copy.path(), found.problem, advice));
+  }
+  if (!found.problem.empty()) CAIRN_LOG(Warning, "the copy {}: {}", copy.path(), found.problem);
+  return UsableCopy{key, cluster, found.checked};
+}
+
 }  // namespace
 
 Result<std::string> DescribeCopies(const std::vector<std::string>& disks, const SecurityOptions& security) {
@@ -131,25 +156,24 @@ Result<std::string> DescribeCopies(const std::vector<std::string>& disks, const 
 }
 
 Status UnpackCopy(const CopyFiles& copy, const SecurityOptions& security, const std::string& directory) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string key, KeyForCopies(security));
-  CAIRN_ASSIGN_OR_RETURN(const FoundCopy found, ExamineCopy(copy, key));
-  Uuid cluster;
-  if (!found.checked.whole || !Uuid::Parse(found.checked.whole->cluster(), &cluster)) {
-    std::string advice = "use another one (--show-copies)";
-    if (found.checked.first && found.checked.stopped.code() == StatusCode::kAccessDenied) {
-      advice = found.checked.first->key_id().empty()
-                   ? "if the cluster never had security, give --cluster-key-file a name that does not exist"
-                   : "its cluster's key belongs in " + ClusterKeyPath(security);
-    }
-    return {StatusCode::kFailedPrecondition,
-            fmt::format("the copy {} cannot be restored: {}; {}", copy.path(), found.problem, advice)};
-  }
-  if (!found.problem.empty()) CAIRN_LOG(Warning, "the copy {}: {}", copy.path(), found.problem);
-  CAIRN_ASSIGN_OR_RETURN(const auto store, OpenRocksdbStore({.directory = directory, .cluster = cluster}));
+  CAIRN_ASSIGN_OR_RETURN(const UsableCopy usable, OpenUsableCopy(copy, security));
+  CAIRN_ASSIGN_OR_RETURN(const auto store,
+                         OpenRocksdbStore({.directory = directory, .cluster = usable.cluster}));
   uint64_t offset = 0;
-  CAIRN_RETURN_IF_ERROR(ApplyCopy(PiecesOf(copy, "restoring", &offset), key, found.checked, store.get()));
+  CAIRN_RETURN_IF_ERROR(
+      ApplyCopy(PiecesOf(copy, "restoring", &offset), usable.key, usable.checked, store.get()));
   store->Settle();
   return store->SyncLog();
+}
+
+Result<std::unique_ptr<MetaStore>> PeekIntoCopy(const CopyFiles& copy, const SecurityOptions& security,
+                                                const std::vector<std::string>& prefixes) {
+  CAIRN_ASSIGN_OR_RETURN(const UsableCopy usable, OpenUsableCopy(copy, security));
+  std::unique_ptr<MetaStore> records = NewMemoryStore(usable.cluster);
+  uint64_t offset = 0;
+  CAIRN_RETURN_IF_ERROR(
+      ApplyCopy(PiecesOf(copy, "reading", &offset), usable.key, usable.checked, records.get(), prefixes));
+  return records;
 }
 
 }  // namespace cairn::master

@@ -3,12 +3,14 @@
 // Thread-safety: functions over the file system.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "common/copy_files.h"
 #include "common/status.h"
 #include "master/runtime/options.h"
+#include "master/store/meta_store.h"
 
 namespace cairn::master {
 
@@ -19,5 +21,8 @@ Result<std::string> DescribeCopies(const std::vector<std::string>& disks, const 
 // Makes a store in `directory`, which must not exist or be empty. Nothing is created for a copy that is of no
 // use, or with a wrong key.
 Status UnpackCopy(const CopyFiles& copy, const SecurityOptions& security, const std::string& directory);
+// A store in memory with the keys of family kMeta that begin with one of `prefixes`. Decodes all of the copy.
+Result<std::unique_ptr<MetaStore>> PeekIntoCopy(const CopyFiles& copy, const SecurityOptions& security,
+                                                const std::vector<std::string>& prefixes);
 
 }  // namespace cairn::master

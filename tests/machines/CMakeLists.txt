@@ -1,4 +1,5 @@
-cairn_test(machines_test SCOPED SOURCES config_edits_test.cc etcd_certificates_test.cc master_plan_test.cc recovery_plan_test.cc DEPS cairn_cli_machine)
+cairn_test(machines_test SCOPED SOURCES config_edits_test.cc etcd_certificates_test.cc master_plan_test.cc recovery_plan_test.cc system_test.cc
+  DEPS cairn_cli_machine)
 target_compile_definitions(machines_test PRIVATE CAIRN_UNITS="${CMAKE_SOURCE_DIR}/scripts/systemd")
 
 # `scripts/test long machines` runs these under the real systemd too, and the other files.

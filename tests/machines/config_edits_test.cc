@@ -9,8 +9,8 @@
 #include <random>
 #include <thread>
 
-#include "cli/machine/changes.h"
 #include "cli/core/system.h"
+#include "cli/machine/changes.h"
 #include "common/config_file.h"
 #include "common/input_text.h"
 

@@ -35,7 +35,7 @@ def test_the_copies_on_the_data_disks_bring_it_back_under_the_old_names(fleet: F
     require_refusal(m1, f"{ANEW} --yes", "add --stopped m2,m3")
     plan = plan_of(m1, f"--cluster-key /root/saved-key --disk {DISK} --stopped m2,m3")
     assert (plan["source"]["kind"], sorted(plan["copy_places"])) == ("copy", ["m2", "m3"])
-    assert footprint(m1) == before and m1.run("find /tmp /var -name 'cairn-recover-*'") == ""
+    assert footprint(m1) == before
 
     lines = rejoin_lines(killed_at_every_step(m1, f"{ANEW} --yes --stopped m2,m3"))
     m2.run(lines["m2"])

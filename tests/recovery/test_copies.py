@@ -228,3 +228,31 @@ def test_a_restore_names_the_permission_that_it_lacks(binaries, tmp_path, name):
     refused = attempt("env", "-C", tmp_path, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
                       "./cairn-master", "--data", "data", "--restore", f"home/{name}")
     assert "no permission to read the backup" in refused.stderr
+
+
+def test_a_disk_is_drained_only_when_its_copy_is_on_another(build):
+    site = build(1, "replicas=1", hdd1=200, hdd2=200)
+    disks = site.servers["cs2"]
+    assert wait_until(lambda: in_state(site, "current") == ["cs2"]), site.cairn("status")
+    [drained] = (disk for disk in disks if files_of(site, disk))
+    [other] = set(disks) - {drained}
+    site.cairn("disk", "drain", f"cs2:{site.data(drained)}", "--wait")
+    assert [copy["usable"] for copy in shown(site, other)["copies"]] == [True]
+
+
+def test_a_copy_is_surveyed_without_being_unpacked(start):
+    cluster = start(3)
+    await_copied(cluster, "cs1")
+    cluster.kill("cs1")
+    [copy] = shown(cluster, "cs1")["copies"]
+    key = cluster.scratch / "other-key"
+    key.write_text("5" * 64)
+    key.chmod(0o600)
+
+    def surveyed(key_file):
+        result = offline(cluster, "/nonexistent", "--cluster-key-file", key_file, "--show-store", copy["path"])
+        return json.loads(result.stdout)["stores"][0]
+
+    survey = surveyed(key_of(cluster))
+    assert (survey["condition"], int(survey["log_index"])) == ("INTACT", copy["log_index"])
+    assert surveyed(key)["condition"] == "UNREADABLE"
