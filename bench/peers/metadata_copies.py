@@ -81,7 +81,7 @@ def settled_copy(cluster: Cluster) -> Path:
 def restore_cost(cluster: Cluster) -> tuple[float, float]:
     """Seconds, and the largest resident memory in MiB."""
     target = cluster.scratch / "restored"
-    key = ["--cluster-key-file", cluster.data("cluster-key")]
+    key = ["--cluster-key-file", str(cluster.data("cluster-key"))]
     copy = settled_copy(cluster)
     program = cluster.binaries / "cairn-master"
     shown = json.loads(run(program, "--data", target, *key, "--show-copies", cluster.data("cs1")))

@@ -77,7 +77,7 @@ Result<int> AwaitProgramExit(pid_t pid, int64_t timeout_ms, int errors_fd, const
 
 Result<std::string> TargetOfRootsLink(int directory, const std::filesystem::path& path) {
   const UniqueFd link(openat(directory, path.filename().c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
-  struct stat found {};
+  struct stat found{};
   if (!link || fstat(link.fd(), &found) != 0) return ErrnoStatus(errno, "open " + path.string());
   if (S_ISBLK(found.st_mode) || S_ISCHR(found.st_mode)) {
     return Status(StatusCode::kNotDirectory, path.string() +
@@ -121,7 +121,7 @@ struct ForeignFileWalk {
   dev_t device = 0;
 
   Status From(int fd, const std::string& path, int level = 0) {
-    struct stat found {};
+    struct stat found{};
     if (fstat(fd, &found) != 0) return ErrnoStatus(errno, "stat " + path);
     if (level == 0) device = found.st_dev;
     if (level > kMaxLinksOrLevels) return {StatusCode::kLoop, path + " lies deeper than anything of Cairn's"};
@@ -276,7 +276,7 @@ Result<std::vector<std::string>> NamesInDirectory(const std::string& path) {
 }
 
 Result<bool> PathExists(const std::string& path) {
-  struct stat found {};
+  struct stat found{};
   if (lstat(path.c_str(), &found) == 0) return true;
   if (errno == ENOENT) return false;
   return ErrnoStatus(errno, "stat " + path);
@@ -294,7 +294,7 @@ Status RewriteFile(const std::string& path, const std::string& content) {
   std::error_code error;
   const std::filesystem::path target = std::filesystem::weakly_canonical(path, error);
   if (error) return ErrnoStatus(error.value(), "resolve " + path);
-  struct stat old {};
+  struct stat old{};
   old.st_mode = 0644;
   old.st_uid = geteuid();
   old.st_gid = getegid();

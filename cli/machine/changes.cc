@@ -98,7 +98,7 @@ Status MachineChanges::Lock() {
   lock_ = UniqueFd(open(path.c_str(), O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!lock_) return ErrnoStatus(errno, "open " + path);
   // The first waiter holds a record lock, so a process that unlocks and locks again cannot overtake it.
-  struct flock next {};
+  struct flock next{};
   next.l_type = F_WRLCK;
   while (fcntl(lock_.fd(), F_OFD_SETLK, &next) != 0 || flock(lock_.fd(), LOCK_EX | LOCK_NB) != 0) {
     if (errno != EAGAIN) return ErrnoStatus(errno, "lock " + path);

@@ -21,9 +21,8 @@ namespace cairn::cli {
 namespace {
 
 // docs/reference/formats.md has these names and the file IDENTITY.
-constexpr std::string_view kNamesOnDisks[] = {"IDENTITY", "IDENTITY.tmp", "STATE",    "STATE.tmp",
-                                              "LOCK",     "SPARE",        "segments", "index",
-                                              "metadata-copies"};
+constexpr std::string_view kNamesOnDisks[] = {"IDENTITY", "IDENTITY.tmp", "STATE", "STATE.tmp",      "LOCK",
+                                              "SPARE",    "segments",     "index", "metadata-copies"};
 
 Status ReadDiskOwner(const std::string& text, FoundDisk& disk) {
   std::map<std::string, std::string> fields;

@@ -106,7 +106,7 @@ Status RestoreIntoMaster(const RecoverySource& source, const std::string& key_fi
   CAIRN_ASSIGN_OR_RETURN(const identity::FileOwner user, ServiceUser());
   // Old disks have another system's uid, and a backup may be root's. What the user cairn owns and could have
   // planted gets no such right unless the administrator names it.
-  struct stat found {};
+  struct stat found{};
   if (lstat(source.survey.path().c_str(), &found) != 0) return ErrnoStatus(errno, source.survey.path());
   return RunMasterTool(
       {"--cluster-key-file", key_file, "--restore", source.survey.path()},

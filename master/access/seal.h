@@ -26,7 +26,8 @@ Result<proto::AuthoritySecrets> UnsealAuthority(const proto::SecurityRecord& rec
 
 // The same box for any text that is not empty, under the key SHA-256(secret).
 Result<std::string> SealBytes(const std::string& secret, const std::string& covered, std::string_view text);
-std::optional<std::string> UnsealBytes(const std::string& secret, const std::string& covered, std::string box);
+std::optional<std::string> UnsealBytes(const std::string& secret, const std::string& covered,
+                                       std::string box);
 
 std::string RawSha256(std::string text);
 Result<std::string> RandomSecret(size_t bytes);

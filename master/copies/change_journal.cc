@@ -55,8 +55,8 @@ bool NoteChanges(MetaTxn* batch, uint64_t log_index, uint64_t number) {
   if (changed.empty()) return false;
   // A batch that a full disk refuses comes here again and again, and keeps its one entry.
   const MetaTxn::Changes& meta = batch->changes(Family::kMeta);
-  auto last = meta.lower_bound(KeyAfter(kJournalPrefix));
-  const bool again = last != meta.begin() && (--last)->first.starts_with(kJournalPrefix) && last->second;
+  const auto last = std::make_reverse_iterator(meta.lower_bound(KeyAfter(kJournalPrefix)));
+  const bool again = last != meta.rend() && last->first.starts_with(kJournalPrefix) && last->second;
   const std::string key = again ? last->first : keys::Key(kJournalPrefix, log_index, number);
   batch->Put(Family::kMeta, key, std::move(changed));
   return true;

@@ -79,8 +79,9 @@ std::vector<std::string> CopySender::Places() const {
     const std::string& address = info->address;
     std::string place =
         EscapeLine(info->host_name.empty() ? address.substr(0, address.rfind(':')) : info->host_name);
-    if (std::ranges::count(places, place) != 0 || (bytes += place.size() + 3) > kMaxPlacesBytes) continue;
-    places.push_back(std::move(place));
+    if (std::ranges::count(places, place) != 0) continue;
+    bytes += place.size() + 3;
+    if (bytes <= kMaxPlacesBytes) places.push_back(std::move(place));
   }
   return places;
 }

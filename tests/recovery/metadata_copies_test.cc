@@ -148,7 +148,10 @@ TEST(CopyPieces, NothingFromAnAlteredMissingOrForeignPieceOnIsUsed) {
     std::vector<std::string> pieces = copied.pieces;
     const size_t at = 1 + random() % (pieces.size() - 2);
     std::string& piece = pieces[at];
-    if (seed % 4 == 0) piece[random() % piece.size()] ^= static_cast<char>(1 << random() % 8);
+    if (seed % 4 == 0) {
+      char& byte = piece[random() % piece.size()];
+      byte = static_cast<char>(byte ^ 1 << random() % 8);
+    }
     if (seed % 4 == 1) piece.resize(random() % piece.size());
     if (seed % 4 == 2) piece = other.pieces[std::min(at, other.pieces.size() - 1)];
     if (seed % 4 == 3) pieces.erase(pieces.begin() + static_cast<ptrdiff_t>(at));

@@ -11,15 +11,16 @@ from harness import attempt, metric_values, run, wait_until
 
 
 def copies(cluster):
-    return json.loads(cluster.attempt("status", "--json").stdout or "{}").get("metadata", {}).get("copies", {})
+    status = json.loads(cluster.attempt("status", "--json").stdout or "{}")
+    return status.get("metadata", {}).get("copies", {})
 
 
 def in_state(cluster, state):
-    return sorted(f"cs{copy['server']}" for copy in copies(cluster).get("copies", []) if copy["state"] == state)
+    return sorted(f"cs{one['server']}" for one in copies(cluster).get("copies", []) if one["state"] == state)
 
 
 def files_of(cluster, *servers):
-    return sorted(path for server in servers for path in cluster.data(server).glob("metadata-copies/*.pieces"))
+    return sorted(path for name in servers for path in cluster.data(name).glob("metadata-copies/*.pieces"))
 
 
 def key_of(cluster):
@@ -100,7 +101,8 @@ def test_the_key_and_one_data_disk_bring_back_files_snapshots_and_replaced_files
     replaced = (cluster.top / "replaced").read_bytes()
     assert replaced == replaced[:1] * 5000
     cluster.cairn("fsck")
-    assert wait_until(lambda: in_state(cluster, "current") == in_state(cluster, "earlier") == ["cs1", "cs2", "cs3"])
+    everyone = ["cs1", "cs2", "cs3"]
+    assert wait_until(lambda: in_state(cluster, "current") == in_state(cluster, "earlier") == everyone)
 
 
 def test_copies_go_on_after_a_failover_and_restore_as_one_master(start):
@@ -207,7 +209,7 @@ def test_a_disk_that_refuses_its_copy_is_named_and_stops_nothing(start):
     run("mount", "--bind", "-o", "ro", folder, folder)
     try:
         cluster.store("a", size=1000)
-        assert wait_until(lambda: "cs3: " in " ".join(cluster.json("status")["warnings"])), cluster.cairn("status")
+        assert wait_until(lambda: "cs3: " in " ".join(cluster.json("status")["warnings"]))
         await_copied(cluster, "cs1", "cs2")
     finally:
         run("umount", folder)
@@ -250,8 +252,8 @@ def test_a_copy_is_surveyed_without_being_unpacked(start):
     key.chmod(0o600)
 
     def surveyed(key_file):
-        result = offline(cluster, "/nonexistent", "--cluster-key-file", key_file, "--show-store", copy["path"])
-        return json.loads(result.stdout)["stores"][0]
+        flags = "--cluster-key-file", key_file, "--show-store", copy["path"]
+        return json.loads(offline(cluster, "/nonexistent", *flags).stdout)["stores"][0]
 
     survey = surveyed(key_of(cluster))
     assert (survey["condition"], int(survey["log_index"])) == ("INTACT", copy["log_index"])

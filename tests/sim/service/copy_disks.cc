@@ -111,13 +111,14 @@ std::string CopyDisks::CompareCurrentCopies() {
   std::vector<const Copy*> current;
   for (const uint32_t holder : table.history.holders()) {
     if (cluster_.servers[holder - 1]->destroyed()) continue;
+    auto& held = copies_[static_cast<int>(holder)];
     const auto host = table.hosts.find(ServerId(holder));
     if (host == table.hosts.end()) return "a holder was not listed";
     const auto known = std::ranges::find_if(host->second.copies, [&](const auto& one) {
-      return table.IsCurrent(one.second) && copies_[holder].contains(one.first);
+      return table.IsCurrent(one.second) && held.contains(one.first);
     });
     if (known == host->second.copies.end()) return fmt::format("cs{} has no current copy", holder);
-    current.push_back(&copies_[holder][known->first]);
+    current.push_back(&held[known->first]);
   }
   if (current.empty()) return "nobody is to keep a copy";
   const auto store = core.store().Latest();
