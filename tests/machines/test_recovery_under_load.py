@@ -103,5 +103,6 @@ def test_what_was_synced_a_minute_before_is_there(fleet: Fleet, loss: str) -> No
     require_files(c1)
     c1.run("diff -r /root/cold /mnt/cairn/.snapshots/before/cold")
     c1.run("diff -r -x xaa /root/cold /mnt/cairn/cold")
-    m1.run("cairn master changes --dismiss; cairn fsck")
-    await_settled(m1, m2, m3)
+    m1.run("cairn master changes --dismiss")
+    await_settled(m1, m2, m3)  # fsck would report the replicas that are still being repaired
+    m1.run("cairn fsck")
