@@ -263,8 +263,20 @@ TEST_F(WriteProgressTest, ASlowSyncIsAwaitedWhileItsServersAnswer) {
                                    return false;
                                  });
   EXPECT_EQ(synced.ToString(), "ok");
+  EXPECT_EQ(cluster_.master().replacements(), 0);
+}
+
+// A new configuration begins with what its members have on disk.
+TEST_F(WriteProgressTest, ASyncWhoseServersAreSilentEndsAsTheMastersReconfigurationDoes) {
+  Open();
   WriteAndFlush();
   link_.QueueAll();
+  EXPECT_EQ(Outlast([&] { return file_->FlushDurable(); }).ToString(), "ok");
+  EXPECT_GT(cluster_.master().replacements(), 0);
+  link_.Drain();
+  WriteAndFlush();
+  link_.QueueAll();
+  for (const int server : {1, 2}) cluster_.Kill(server);
   EXPECT_EQ(Outlast([&] { return file_->FlushDurable(); }).code(), StatusCode::kNoQuorum);
 }
 
