@@ -17,8 +17,10 @@ client::TimeSpec FromTimespec(const timespec& time) {
   return {.seconds = time.tv_sec, .nanos = static_cast<uint32_t>(time.tv_nsec)};
 }
 
-// What stat(2) shows as the preferred size of a request.
-constexpr blksize_t kPreferredIoBytes = 1 << 20;
+// What stat(2) shows as the preferred size of a request. Python fills a buffer of that size for each small read. cp and cat take the size
+// of their writes from their target, which is still empty then.
+constexpr blksize_t kPreferredIoBytes = 32 << 10;
+constexpr blksize_t kPreferredIoBytesIfEmpty = 1 << 20;
 
 }  // namespace
 
@@ -53,7 +55,7 @@ struct stat ToStat(const client::Attributes& attr, fuse_ino_t ino) {
   result.st_rdev = attr.rdev;
   result.st_size = static_cast<off_t>(attr.size);
   result.st_blocks = static_cast<blkcnt_t>(attr.blocks_512);
-  result.st_blksize = kPreferredIoBytes;
+  result.st_blksize = attr.size == 0 ? kPreferredIoBytesIfEmpty : kPreferredIoBytes;
   result.st_atim = ToTimespec(attr.atime);
   result.st_mtim = ToTimespec(attr.mtime);
   result.st_ctim = ToTimespec(attr.ctime);
