@@ -81,6 +81,16 @@ Result<uint64_t> LayoutCache::LoadPage(uint64_t first, uint64_t last) {
   }
 }
 
+Result<uint64_t> LayoutCache::LoadPageOnce(uint64_t first, uint64_t last) {
+  const auto reaches = [this](uint64_t index) CAIRN_REQUIRES(FileRole::kLock) {
+    return loaded_.attachment == lease_.attachment() && loaded_.first <= index && index <= loaded_.end;
+  };
+  if (reaches(first) && first != loaded_.end) return std::min(loaded_.end, last + 1);
+  CAIRN_ASSIGN_OR_RETURN(const uint64_t end, LoadPage(first, last));
+  loaded_ = {lease_.attachment(), reaches(first) ? loaded_.first : first, reaches(end) ? loaded_.end : end};
+  return end;
+}
+
 Status LayoutCache::LoadAll() {
   const uint64_t chunks = (shape_.size() + shape_.chunk_bytes() - 1) / shape_.chunk_bytes();
   if (chunks == 0 || whole_layout_of_ == lease_.attachment()) return Status::Ok();
@@ -162,6 +172,7 @@ void LayoutCache::RecordSeal(uint64_t index, const SealedChunk& seal) {
 
 void LayoutCache::Forget(uint64_t first, uint64_t last) {
   whole_layout_of_ = kNoAttachment;
+  loaded_ = {};
   for (auto it = entries_.lower_bound(first); it != entries_.end() && it->first <= last; ++it) {
     ChunkLayout& chunk = it->second;
     if (!listener_->HasWriter(it->first) && !chunk.writable_under(lease_.epoch())) chunk.known = false;

@@ -68,6 +68,8 @@ class LayoutCache {
   Status LoadExisting(uint64_t first, uint64_t last) CAIRN_REQUIRES(FileRole::kLock);
   // One step of LoadExisting. Returns the index below which all existing chunks are known.
   Result<uint64_t> LoadPage(uint64_t first, uint64_t last) CAIRN_REQUIRES(FileRole::kLock);
+  // As LoadPage, but asks nothing that it has asked under this lease, so the places may be outdated.
+  Result<uint64_t> LoadPageOnce(uint64_t first, uint64_t last) CAIRN_REQUIRES(FileRole::kLock);
   // The places of all chunks of the file.
   Status LoadAll() CAIRN_REQUIRES(FileRole::kLock);
   // Loads places from `index` on in the background.
@@ -109,6 +111,13 @@ class LayoutCache {
   std::unordered_map<ChunkId, uint64_t> indexes_ CAIRN_GUARDED_BY(FileRole::kLock);
   // The attachment under which every existing chunk was loaded.
   uint64_t whole_layout_of_ CAIRN_GUARDED_BY(FileRole::kLock) = kNoAttachment;
+  // What LoadPageOnce has loaded: all existing chunks of [first, end).
+  struct LoadedRange {
+    uint64_t attachment = kNoAttachment;
+    uint64_t first = 0;
+    uint64_t end = 0;
+  };
+  LoadedRange loaded_ CAIRN_GUARDED_BY(FileRole::kLock);
 };
 
 }  // namespace cairn::client

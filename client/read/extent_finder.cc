@@ -118,7 +118,7 @@ Result<std::optional<uint64_t>> ExtentFinder::SeekOnce(uint64_t offset, bool dat
     const uint64_t index = at / shape_.chunk_bytes();
     const uint64_t last = (shape_.size() - 1) / shape_.chunk_bytes();
     if (index >= known_to) {
-      CAIRN_ASSIGN_OR_RETURN(known_to, layout_.LoadPage(index, last));
+      CAIRN_ASSIGN_OR_RETURN(known_to, layout_.LoadPageOnce(index, last));
       continue;
     }
     const uint64_t present = view_.NextChunk(index, known_to);
