@@ -189,12 +189,13 @@ void LeaseCache::StoreLayoutLocked(uint64_t inode,
   node->layout_lease = node->lease.number;
 }
 
-void LeaseCache::StoreNameLocked(uint64_t parent, const std::string& name, InodeId child) {
-  if (name == "." || name == "..") return;
+LeaseCache::Named* LeaseCache::StoreNameLocked(uint64_t parent, const std::string& name, InodeId child) {
+  if (name == "." || name == "..") return nullptr;
   Node* node = HeldLocked(InodeId(parent));
-  if (node == nullptr) return;
+  if (node == nullptr) return nullptr;
   if (!node->directory) {
     node->directory = std::make_unique<Directory>();
+    if (const DirectoryScan* scan = interrupted_scans_.Peek(InodeId(parent))) node->directory->scan = *scan;
     const auto contended = contended_until_ns_.find(InodeId(parent));
     if (contended != contended_until_ns_.end()) {
       node->directory->quiet_from_ns = contended->second;
@@ -203,7 +204,8 @@ void LeaseCache::StoreNameLocked(uint64_t parent, const std::string& name, Inode
   }
   const auto [it, fresh] = node->directory->names.try_emplace(name);
   if (fresh) ++names_;
-  it->second = child;
+  if (it->second.inode != child) it->second = {child};
+  return &it->second;
 }
 
 void LeaseCache::ChangedNameLocked(uint64_t parent, const std::string& name, InodeId child) {
@@ -236,8 +238,7 @@ void LeaseCache::ApplyEntryLocked(const proto::Request& request, const proto::En
     if (Node* node = HeldLocked(inode)) node->symlink = entry.symlink_target();
   }
   if (request.has_lookup()) {
-    StoreNameLocked(request.lookup().parent(), request.lookup().name(), inode);
-    if (Node* node = HeldLocked(inode)) node->looked_up = true;
+    if (Named* named = StoreNameLocked(request.lookup().parent(), request.lookup().name(), inode)) named->unused = false;
   } else if (request.has_undelete()) {
     if (!request.undelete().new_name().empty())
       ChangedNameLocked(entry.parent_attr().inode(), request.undelete().new_name(), inode);
@@ -296,9 +297,14 @@ void LeaseCache::ApplyRemoveLocked(const proto::Request& request, const proto::R
 
 void LeaseCache::ApplyListingLocked(const proto::ReadDirOp& op, const proto::ReadDirResult& result) {
   for (const proto::DirEntry& entry : result.entries()) {
+    const Node* child = HeldLocked(InodeId(entry.inode()));
+    const bool new_attr = entry.has_attr() && child != nullptr && !child->has_attr;
     if (entry.has_attr()) StoreAttrLocked(entry.attr());
     if (!entry.layout().empty()) StoreLayoutLocked(entry.inode(), entry.layout());
-    StoreNameLocked(op.inode(), entry.name(), InodeId(entry.inode()));
+    if (Named* named = StoreNameLocked(op.inode(), entry.name(), InodeId(entry.inode()))) {
+      named->unused |= named->cursor == 0 || new_attr;
+      named->cursor = entry.cursor();
+    }
   }
   Node* node = HeldLocked(InodeId(op.inode()));
   if (node == nullptr) return;

@@ -18,11 +18,7 @@ constexpr size_t kNamesPerLease = 9;
 constexpr size_t kNamesPerCovered = 3;  // its name, its entry in the listing, and an absent name
 // What a master allows that does not say so.
 constexpr size_t kUsualMasterLimit = 100'000;
-// Fetching ahead: the first time 256 entries on the second unknown name, later 1,024 for every 64 unknown
-// ones. An entry of a listing costs the master about a tenth of a request of its own.
-constexpr uint32_t kFirstAhead = 256;
-constexpr uint32_t kNextAhead = 1'024;
-constexpr uint32_t kUnknownPerFetch[] = {1, 16, 64};
+constexpr size_t kInterruptedScansKept = 256;
 
 }  // namespace
 
@@ -112,15 +108,18 @@ LeaseCache::Name LeaseCache::FindName(InodeId parent, const std::string& name, I
   Node* node = UsableLocked(parent);
   if (node == nullptr || node->directory == nullptr) return Name::kUnknown;
   const auto it = node->directory->names.find(name);
-  const bool prefetched = node->directory->fetches_ahead > 0;
   if (it == node->directory->names.end()) {
-    if (prefetched && node->directory->complete) prefetch_.OnHit();
+    if (node->directory->scan.has_fetched() && node->directory->complete) prefetch_.OnHit();
     return node->directory->complete ? Name::kAbsent : Name::kUnknown;
   }
-  if (!it->second) return Name::kAbsent;
-  *child = it->second;
-  Node* found = prefetched ? HeldLocked(*child) : nullptr;
-  if (found != nullptr && !std::exchange(found->looked_up, true)) prefetch_.OnHit();
+  Named& named = it->second;
+  if (!named.inode) return Name::kAbsent;
+  *child = named.inode;
+  if (named.unused && HeldLocked(named.inode) != nullptr) {
+    named.unused = false;
+    prefetch_.OnHit();
+    node->directory->scan.OnHit(named.cursor);
+  }
   return Name::kPresent;
 }
 
@@ -151,35 +150,36 @@ std::vector<SmallFile> LeaseCache::UnreadSmallFiles(InodeId after, InodeId throu
   return files;
 }
 
-std::optional<LeaseCache::Ahead> LeaseCache::BeginAhead(InodeId directory) {
+std::optional<LeaseCache::Ahead> LeaseCache::BeginAhead(InodeId directory, const std::string& name) {
   std::lock_guard lock(mu_);
   prefetch_.OnMiss();
   const Node* node = UsableLocked(directory);
   if (node == nullptr || node->recalled || node->directory == nullptr) return std::nullopt;
   Directory& dir = *node->directory;
-  // Where others change names, what is fetched is recalled again at once.
-  if (dir.complete || dir.fetching_ahead || clock_->NowNanos() < dir.quiet_from_ns) return std::nullopt;
-  const size_t stage = std::min<size_t>(dir.fetches_ahead, std::size(kUnknownPerFetch) - 1);
-  if (++dir.unknown_asked < kUnknownPerFetch[stage]) return std::nullopt;
-  const Ahead ahead{.cursor = dir.known_through,
-                    .max_entries = dir.fetches_ahead == 0 ? kFirstAhead : kNextAhead};
-  // A guess displaces nothing that was asked for.
+  const auto known = dir.names.find(name);
+  const bool listed = known != dir.names.end() && known->second.cursor != 0;
+  if (dir.fetching_ahead || (!listed && (dir.complete || known != dir.names.end()))) return std::nullopt;
+  // Where others change names, what is fetched may be recalled at once. And a name that was used before may have lost only its own lease.
+  if (!dir.scan.OnMiss(clock_->NowNanos() < dir.quiet_from_ns || (listed && !known->second.unused))) return std::nullopt;
+  const Ahead ahead{.cursor = listed ? known->second.cursor - 1 : std::max(dir.known_through, dir.scan.resume()), .max_entries = dir.scan.entries()};
+  // A mere guess displaces nothing that was asked for.
   const bool covered = master_covers_ && IsSnapshotInode(directory);
-  if (covered ? covered_.size() + ahead.max_entries > max_leases_ / 2 : nodes_.size() + ahead.max_entries > max_own_leases_ / 2)
-    return std::nullopt;
-  if (names_ + ahead.max_entries > MaxNamesLocked() / 2) return std::nullopt;
+  const bool crowded = covered ? covered_.size() + ahead.max_entries > max_leases_ / 2 : nodes_.size() + ahead.max_entries > max_own_leases_ / 2;
+  const bool displaces = crowded || names_ + ahead.max_entries > MaxNamesLocked() / 2;
+  if (displaces && (!dir.scan.under_way() || ahead.max_entries > max_own_leases_ / 4)) return std::nullopt;
   if (!prefetch_.Take(ahead.max_entries)) return std::nullopt;
-  dir.unknown_asked = 0;
-  ++dir.fetches_ahead;
+  dir.scan.OnFetch();
   dir.fetching_ahead = true;
   return ahead;
 }
 
-void LeaseCache::EndAhead(InodeId directory, uint32_t unused) {
+void LeaseCache::EndAhead(InodeId directory, uint32_t unused, uint64_t next) {
   std::lock_guard lock(mu_);
   prefetch_.Add(unused);
   Node* node = HeldLocked(directory);
-  if (node != nullptr && node->directory) node->directory->fetching_ahead = false;
+  if (node == nullptr || !node->directory) return;
+  node->directory->fetching_ahead = false;
+  node->directory->scan.OnFetched(next);
 }
 
 std::optional<ListingPage> LeaseCache::List(InodeId directory, uint64_t cursor, size_t max) {
@@ -207,7 +207,7 @@ int64_t LeaseCache::ExposeName(InodeId parent, const std::string& name, InodeId 
   Node* node = HeldLocked(parent);
   if (node == nullptr || node->recalled || node->directory == nullptr) return 0;
   const auto it = node->directory->names.find(name);
-  if (it == node->directory->names.end() || it->second != child) return 0;
+  if (it == node->directory->names.end() || it->second.inode != child) return 0;
   return ExposeLocked(*node->directory);
 }
 
@@ -408,7 +408,11 @@ Exposure LeaseCache::Remove(InodeId inode, uint64_t number) {
   Exposure exposure = ExposureLocked(inode, *node);
   exposure.accessed = TakeAccessLocked(inode, *node);
   if (!rules_.Hold(ServiceRule::kRecallDropsCache)) return exposure;
-  if (node->directory) contended_until_ns_[inode] = clock_->NowNanos() + kContendedNanos;
+  if (node->directory) {
+    contended_until_ns_[inode] = clock_->NowNanos() + kContendedNanos;
+    interrupted_scans_.Put(inode, node->directory->scan).OnLeaseEnded();
+    if (interrupted_scans_.size() > kInterruptedScansKept) interrupted_scans_.PopOldest();
+  }
   EraseLocked(inode);
   if (covers_.contains(inode)) DropUncoveredLocked(&uncovered_);
   return exposure;

@@ -27,6 +27,7 @@
 #include <set>
 
 #include "client/cache/absent_xattrs.h"
+#include "client/cache/directory_scan.h"
 #include "client/cache/held_lease.h"
 #include "client/cache/prefetch_budget.h"
 #include "client/data/file_data.h"
@@ -93,17 +94,15 @@ class LeaseCache {
   std::vector<ChunkPlace> Layout(InodeId inode, uint64_t number);
   // Files of one chunk among the inodes in (after, through], that were not read here. For guesses: whatever the clock says.
   std::vector<SmallFile> UnreadSmallFiles(InodeId after, InodeId through);
-  // A name of the directory was asked for and is not known. A part of the directory that is worth fetching
-  // before the master is asked for the name alone: from the second such name on, and then so rarely that what
-  // is fetched in vain costs no more than the names that were asked for
-  // (docs/design/client.md). The caller fetches it and calls EndAhead.
+  // A name of the directory was asked for, and it or its attributes are not known. A part of the directory that is worth fetching before the
+  // master is asked for the name alone (directory_scan.h). The caller fetches it and calls EndAhead.
   struct Ahead {
     uint64_t cursor = 0;
     uint32_t max_entries = 0;
   };
-  std::optional<Ahead> BeginAhead(InodeId directory);
-  // `unused`: by how many entries the answer fell short of max_entries.
-  void EndAhead(InodeId directory, uint32_t unused);
+  std::optional<Ahead> BeginAhead(InodeId directory, const std::string& name);
+  // `unused`: by how many entries the answer fell short of max_entries. `next`: its last cursor, or 0 at the directory's end.
+  void EndAhead(InodeId directory, uint32_t unused, uint64_t next);
   // Up to `max` entries after `cursor`; nullopt: not cached, ask the master from `cursor`.
   std::optional<ListingPage> List(InodeId directory, uint64_t cursor, size_t max);
 
@@ -189,16 +188,20 @@ class LeaseCache {
   void Import(const proto::ClientHandover& record);
 
  private:
+  struct Named {
+    InodeId inode;        // zero: known to be absent
+    uint64_t cursor = 0;  // if it came in a listing
+    bool unused = false;  // it or its attributes came with others, and it was not looked up since
+  };
   struct Directory {
-    std::unordered_map<std::string, InodeId> names;  // zero: known to be absent
+    std::unordered_map<std::string, Named> names;
     std::vector<DirectoryEntry> listing;            // contiguous from the start
     std::unordered_map<uint64_t, size_t> position;  // cursor -> index of the entry after it
     bool listing_end = false;
     bool complete = false;  // every name there is, is in `names`: what is not there does not exist
     uint64_t known_through =
         0;  // names with a cursor up to here are in `names`, whatever was changed here since
-    uint32_t unknown_asked = 0;  // names that were not known, since the last fetch ahead
-    uint32_t fetches_ahead = 0;
+    DirectoryScan scan;
     bool fetching_ahead = false;
     int64_t quiet_from_ns = 0;  // exposes no names before
     int64_t kernel_until_ns = 0;  // of all names that the kernel was given, also as absent
@@ -219,7 +222,6 @@ class LeaseCache {
     };
     std::optional<Written> written;
     bool has_xattrs = true;
-    bool looked_up = false;  // by name, under this lease
     AbsentXattrs absent_xattrs;
     InodeId parent;
     Attributes attr;
@@ -250,7 +252,8 @@ class LeaseCache {
   void StoreAttrLocked(const proto::Attr& attr);
   void StoreLayoutLocked(uint64_t inode,
                          const google::protobuf::RepeatedPtrField<proto::ChunkLayout>& layout);
-  void StoreNameLocked(uint64_t parent, const std::string& name, InodeId child);
+  // Null without the parent's lease.
+  Named* StoreNameLocked(uint64_t parent, const std::string& name, InodeId child);
   void ChangedNameLocked(uint64_t parent, const std::string& name, InodeId child);
   void ApplyEntryLocked(const proto::Request& request, const proto::EntryResult& entry);
   void ApplyRemoveLocked(const proto::Request& request, const proto::RemoveResult& result);
@@ -282,6 +285,7 @@ class LeaseCache {
   uint64_t next_tenure_ = 1;
   std::multiset<std::pair<InodeId, std::string>> changing_;
   PrefetchBudget prefetch_;
+  Lru<InodeId, DirectoryScan> interrupted_scans_;  // of directories whose lease has ended; bounded
   size_t names_ = 0;  // of all directories, with listings
   std::unordered_set<InodeId> accessed_;  // to be told to the master
   // Leases given back: a grant of the same number that was sent before the master knew must not come to life

@@ -33,7 +33,7 @@ Result<Entry> LookupOps::Lookup(const Caller& caller, InodeId parent, const std:
     return Status(StatusCode::kAccessDenied, "no permission to search the directory");
   if (verdict == Verdict::kAllowed) {
     auto known = CachedName(parent, name);
-    if (!known && FetchAhead(caller, parent)) known = CachedName(parent, name);
+    if (!known && FetchAhead(caller, parent, name)) known = CachedName(parent, name);
     if (known) return *std::move(known);
   }
   proto::Request request;
@@ -151,9 +151,9 @@ std::optional<Result<Entry>> LookupOps::CachedName(InodeId parent, const std::st
   return std::nullopt;
 }
 
-bool LookupOps::FetchAhead(const Caller& caller, InodeId directory) {
+bool LookupOps::FetchAhead(const Caller& caller, InodeId directory, const std::string& name) {
   if (CheckCached(directory, caller, kMayRead) != Verdict::kAllowed) return false;
-  const auto ahead = cache_->BeginAhead(directory);
+  const auto ahead = cache_->BeginAhead(directory, name);
   if (!ahead) return false;
   proto::Request request;
   proto::ReadDirOp* op = request.mutable_read_dir();
@@ -165,7 +165,9 @@ bool LookupOps::FetchAhead(const Caller& caller, InodeId directory) {
   op->set_want_layout(true);
   const auto reply = master_->CallAs(caller, std::move(request));
   const auto fetched = static_cast<uint32_t>(reply.ok() ? reply->read_dir().entries_size() : 0);
-  cache_->EndAhead(directory, ahead->max_entries - std::min(fetched, ahead->max_entries));
+  const uint64_t next =
+      fetched == 0 || reply->read_dir().end() ? 0 : reply->read_dir().entries().rbegin()->cursor();
+  cache_->EndAhead(directory, ahead->max_entries - std::min(fetched, ahead->max_entries), next);
   return reply.ok();  // otherwise the name is asked for as usual, and tells what is wrong
 }
 

@@ -39,7 +39,7 @@ class LookupOps {
   // What the cache says about a name; empty: nothing.
   std::optional<Result<Entry>> CachedName(InodeId parent, const std::string& name);
   // Fetches a part of a directory of which several names were asked for. False: not worth it, or it failed.
-  bool FetchAhead(const Caller& caller, InodeId directory);
+  bool FetchAhead(const Caller& caller, InodeId directory, const std::string& name);
   std::vector<DirectoryEntry> FromReply(InodeId directory, const proto::ReadDirResult& result,
                                         bool with_attributes);
 
