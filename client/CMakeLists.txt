@@ -45,6 +45,7 @@ cairn_library(cairn_client_files
     files/lease_lowering.cc
     files/lease_purger.cc
     files/lease_runner.cc
+    files/mapped_files.cc
     files/master_calls.cc
     files/open_file.cc
     files/open_file_table.cc

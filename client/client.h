@@ -41,7 +41,7 @@ struct ClientOptions {
   uint64_t dirty_limit_bytes = 128ull << 20;    // buffered writes of all files; writers wait beyond it
   uint64_t window_bytes = 8ull << 20;           // in flight per file
   uint64_t read_ahead_bytes = 8ull << 20;       // per sequential stream
-  uint64_t cache_bytes = 64ull << 20;           // read ahead; half as much again for the ends of files written a moment ago
+  uint64_t cache_bytes = 64ull << 20;           // read ahead; as much for descriptors that bypass the kernel's cache, and half for the ends of files written a moment ago
   // Cached inodes. Those outside snapshots also stay below what the master lets a session have (master/runtime/options.h).
   size_t max_leases = 90'000;
   int64_t request_timeout_ms = 30'000;          // for the master to answer before an operation fails
@@ -97,6 +97,8 @@ class CacheListener {
   virtual void InvalidateInode(InodeId inode, bool data) = 0;
   // Pages of [begin, end) alone.
   virtual void InvalidatePages(InodeId inode, uint64_t begin, uint64_t end) = 0;
+  // After InvalidateInode with `data`. Returns when pages that the kernel had begun to write back by itself have arrived too.
+  virtual void AwaitWriteBack(InodeId) {}
   // The names of a directory, also those that were known not to exist. May wait for seconds to pass, but for no request: that may be waiting
   // for this recall.
   virtual void InvalidateNames(InodeId directory) = 0;
@@ -290,6 +292,9 @@ class Client {
   virtual Status ReleaseRecordLocks(Handle, uint64_t owner) = 0;
   // False: nobody here has a lock on the handle's file or asks for one, so ReleaseRecordLocks has nothing to do.
   virtual bool MayBeLocked(Handle) = 0;
+  // Before a lock call on a file that may be mapped through this handle. True: changed pages may stay in the kernel, and the client has
+  // its listener write them back before others can see the file. With kNotSought, only if it owes that already. Does not block.
+  virtual bool DeferMappedPages(Handle, Mapping) { return false; }
   // Before Close: what the open file owns itself goes. flock_owner: 0 if it has no flock.
   virtual void ReleaseHandleLocks(Handle, uint64_t flock_owner) = 0;
   // Every lock request ends with kCancelled, and none is begun any more: nobody is there for the answers.

@@ -156,7 +156,13 @@ struct StatusFlags {
   bool direct = false;
   bool sync = false;
   bool no_atime = false;
+  // Set by a mount.
+  bool uncached = false;  // the read bypasses the kernel's pages, although the program did not ask for that
+  bool mapped = false;    // the write is of pages that were changed through a mapping
 };
+
+// Whether a process that makes a lock call maps the file shared and writable.
+enum class Mapping : bool { kNotSought, kPossible };
 
 // What becomes of chunks that nobody changes; an absent field is inherited.
 struct ColdPolicy {

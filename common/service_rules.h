@@ -22,6 +22,9 @@ enum class ServiceRule : uint8_t {
   kForgetfulMasterEndsReads,  // a master that forgot what it had answered ends what was cached (lease_cache.cc, session_messages.cc)
   kCoveredEndsWithCover,   // what is cached of a snapshot goes with the lease on its root (lease_cache.cc)
   kKeptPagesAreChecked,    // pages that outlived their lease are used only if the file is unchanged (lease_cache.cc)
+  kReadAheadIsChecked,     // likewise what was read ahead under an earlier lease (prefetcher.cc)
+  kMappedBeforeAnswer,     // mapped pages that a lock call left in the kernel are written back at a recall (deferred_pages.h)
+  kOutdatedPagesAreLost,   // and after a lost lease they overwrite no later change (deferred_pages.h)
   // Master: to whom leases are given, and when.
   kRecallBeforeGrant,   // nobody gets what others hold before they gave it back (core_effects.cc)
   kKeptIsHeld,          // who goes on reading under a lease that it lowered is on record with it (session_messages.cc)
@@ -75,6 +78,7 @@ enum class ServiceRule : uint8_t {
   kContestedLockIsLost,   // but not those that others asked for while their session had lapsed (file_locks.cc)
   kLostLockIsTold,        // a returning client hears which locks are gone (file_locks.cc)
   kLockWaiterIsTold,      // a waiter hears when the lock is granted (file_locks.cc)
+  kHolderIsAsked,         // a lock is refused only after its holder has said that it is not closing (file_locks.cc)
   // The change feed.
   kFeedIsDurable,  // a watcher sees no change that a power cut could take back (feed_op.cc)
   kFeedGapIsTold,  // a cursor is refused if changes after it are gone (watch_ops.cc)

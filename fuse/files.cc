@@ -149,7 +149,9 @@ void Read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, fuse_file_i
   const std::span<std::byte> buffer = ReadBuffer(size);
   client::LentRead lent(buffer);
   const auto at = static_cast<uint64_t>(offset);
-  const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, ToStatusFlags(file->flags)); };
+  client::StatusFlags flags = ToStatusFlags(file->flags);
+  flags.uncached = (file->fh & kPastPages) != 0 && !flags.direct && file->lock_owner != 0;
+  const auto read = [&] { return fs.client().Read(HandleOf(file), at, buffer, flags); };
   ReplyWatch::Pending pending;
   const auto got = file->lock_owner == 0 ? fs.sizes().Fill({fs.ToInode(ino), fuse_req_ctx(req)->pid}, at, buffer, std::cref(read), &pending) : read();
   Status filled = got.status();
@@ -220,7 +222,8 @@ void Write(fuse_req_t req, fuse_ino_t ino, const char* data, size_t size, off_t 
   const InodeId inode = fs.ToInode(ino);
   const auto at = static_cast<uint64_t>(offset);
   const std::span bytes(reinterpret_cast<const std::byte*>(data), size);
-  const client::StatusFlags flags = ToStatusFlags(file->flags);
+  client::StatusFlags flags = ToStatusFlags(file->flags);
+  flags.mapped = file->writepage != 0;
   // What the kernel writes back is no older than its pages, and waits for them.
   const bool past_pages = PastPages(file) && file->writepage == 0;
   if (!PastPages(file)) fs.shared_mappings().Filled(inode);

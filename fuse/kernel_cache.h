@@ -19,6 +19,7 @@
 #include <array>
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <mutex>
 #include <shared_mutex>
 #include <string>
@@ -44,6 +45,10 @@ class KernelCache final : public client::CacheListener {
   // `root`: the inode that the kernel knows as the root of the mount. `device`: "0:53".
   void Attach(fuse_session* session, InodeId root, const std::string& device);
   void Detach();  // after it no call reaches the session
+
+  // Before any request. `wait` does the work of AwaitWriteBack.
+  void SetWriteBackWait(std::function<void(InodeId)> wait) { await_write_back_ = std::move(wait); }
+  void AwaitWriteBack(InodeId inode) override { await_write_back_(inode); }
 
   bool KeepRemoved(const client::Attributes& attr, const std::string& link_target) override {
     counts_.Keep(attr);
@@ -82,6 +87,7 @@ class KernelCache final : public client::CacheListener {
   std::unique_lock<std::shared_mutex> TryHold() { return {mu_, std::try_to_lock}; }
 
  private:
+  std::function<void(InodeId)> await_write_back_ = [](InodeId) {};
   static constexpr size_t kSlots = 4096;
   static size_t SlotOf(InodeId inode) { return inode.value() % kSlots; }
   using Time = std::chrono::steady_clock::time_point;

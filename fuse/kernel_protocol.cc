@@ -171,7 +171,8 @@ ssize_t WriteReply(int fd, iovec* parts, int count, void* user_data) {
 Status ExtendProtocol(fuse_session* session, FileSystem& fs) {
   CAIRN_ASSIGN_OR_RETURN(auto turns, DeviceTurns::Make(fuse_session_fd(session)));
   fs.SetDeviceTurns(std::move(turns));
-  fs.shared_mappings().SetWriteBackWait([&fs](InodeId inode) {
+  fs.shared_mappings().SetDeferral([&fs](uint64_t handle, client::Mapping mapping) { return fs.client().DeferMappedPages(HandleOf(handle), mapping); });
+  fs.kernel_cache().SetWriteBackWait([&fs](InodeId inode) {
     if (writes_back_copies) fs.write_order().AwaitWriteBack(inode.value(), [&fs] { return fs.device_turns().RequestIsThere(); });
   });
   // It is made for sessions that are not mounted by the library, and changes nothing but how the device is read and written.

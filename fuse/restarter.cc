@@ -172,6 +172,10 @@ Status Restarter::Restart(const std::string& named, const net::Socket& asker, co
     return stop.stop_requested() || fs_.NowNanos() > deadline_ns || net::EndedLocally(asker);
   };
   for (int64_t patience_ns = kDrainPatience.first;;) {
+    {
+      const client::InterruptScope scope(give_up);
+      fs_.client().handover()->WriteBackMappedPages();
+    }
     fs_.gate().SetClosed(true);
     Status failure = Attempt(record, patience_ns, give_up);
     fs_.gate().SetClosed(false);

@@ -165,7 +165,7 @@ Status SharedMappings::WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t
   const std::future<void> written = done->get_future();
   threads_.Run([this, inode, done] {
     cache_.InvalidateInode(inode, true);
-    await_write_back_(inode);
+    cache_.AwaitWriteBack(inode);
     done->set_value();
   });
   while (written.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
@@ -176,10 +176,13 @@ Status SharedMappings::WriteBack(InodeId inode, uint64_t number_in_kernel, pid_t
 
 void SharedMappings::Before(InodeId inode, uint64_t number_in_kernel, pid_t thread,
                             std::function<void()> then) {
-  if (!MustDropPages(inode, number_in_kernel, thread)) return then();
+  const std::vector<uint64_t> handles = HandlesOf(inode);
+  if (handles.empty() || defer_(handles.front(), client::Mapping::kNotSought) || !MustDropPages(inode, number_in_kernel, thread) ||
+      defer_(handles.front(), client::Mapping::kPossible))
+    return then();
   threads_.Run([this, inode, then = std::move(then)] {
     cache_.InvalidateInode(inode, true);
-    await_write_back_(inode);
+    cache_.AwaitWriteBack(inode);
     then();
   });
 }

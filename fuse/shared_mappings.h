@@ -2,7 +2,7 @@
 // program writes through such a mapping would stay in this kernel when it gives its lock to a program on
 // another mount. Before a lock request of a process that maps the file so goes on, its pages are written back
 // and dropped: whoever has the lock next reads what was written under it, and this process sees afterwards
-// what others wrote.
+// what others wrote. While the mount has the file's write lease, that waits until the lease is recalled.
 //
 // Looking costs more than an uncontended lock. So it is done only while a file is open here in a way that lets it be mapped so: for
 // reading and writing, through the kernel's pages. A mapping keeps its file open, so that none is missed. Then the kernel is asked
@@ -53,8 +53,6 @@ class SharedMappings {
   explicit SharedMappings(KernelCache& cache) : cache_(cache) {}
   // Of the mount; before it is known, and when a process cannot be looked into, files count as mapped.
   void SetDevice(const std::string& device);
-  // Before any request. `wait` returns when write-back that the kernel began by itself has reached the client.
-  void SetWriteBackWait(std::function<void(InodeId)> wait) { await_write_back_ = std::move(wait); }
   // A file was opened for reading and writing through the kernel's pages; Released: for any handle.
   void Opened(InodeId inode, uint64_t handle);
   void Released(uint64_t handle);
@@ -64,7 +62,10 @@ class SharedMappings {
   bool Filled(InodeId inode);
   // A mapped page was written back while a program had a lock on the file: it serves as shared memory.
   void SharedUnderLock(InodeId inode);
-  // Calls `then` once: at once when nobody can map the file so, or `thread`'s process has no such mapping.
+  // Before any request. `defer` does the work of Client::DeferMappedPages, for a handle as it was given to Opened.
+  using Defer = std::function<bool(uint64_t handle, client::Mapping)>;
+  void SetDeferral(Defer defer) { defer_ = std::move(defer); }
+  // Calls `then` once: at once when nobody can map the file so, `thread`'s process has no such mapping, or the pages may stay.
   void Before(InodeId inode, uint64_t number_in_kernel, pid_t thread, std::function<void()> then);
   // What `thread`'s process may have written through such a mapping goes to the client. Returns when that is done,
   // or fails with kInterrupted.
@@ -92,7 +93,7 @@ class SharedMappings {
   bool MustDropPages(InodeId inode, uint64_t number_in_kernel, pid_t thread);
 
   KernelCache& cache_;
-  std::function<void(InodeId)> await_write_back_ = [](InodeId) {};
+  Defer defer_ = [](uint64_t, client::Mapping) { return false; };
   std::mutex mu_;
   // Guarded by mu_:
   std::string device_;

@@ -27,7 +27,7 @@ cairn_library(cairn_master_core
     access/access_records.cc access/access_state.cc access/cluster_key.cc access/grants.cc access/identities.cc
     access/join_tokens.cc access/public_volumes.cc access/rights.cc access/s3_keys.cc access/seal.cc access/token_addresses.cc admin/admin_security.cc
     servers/hung_servers.cc servers/server_sender.cc
-    sessions/file_locks.cc sessions/lease_broker.cc sessions/log_tail.cc
+    sessions/file_locks.cc sessions/holder_questions.cc sessions/lease_broker.cc sessions/log_tail.cc
     sessions/courtesy.cc sessions/lock_contests.cc sessions/session_lifecycle.cc sessions/session_sender.cc
     sessions/session_teardown.cc
     recovery/history_gate.cc recovery/lineage.cc recovery/restore_report.cc recovery/unknown_replicas.cc

@@ -29,6 +29,7 @@
 #include "client/read/extent_finder.h"
 #include "client/read/fetcher.h"
 #include "client/read/file_reader.h"
+#include "client/read/paged_reader.h"
 #include "client/read/prefetcher.h"
 #include "client/read/quorum_reader.h"
 #include "client/read/replica_ranker.h"
@@ -55,6 +56,7 @@ struct FileDataParts {
         fetcher(inode, options, *context.counters, *context.servers, *context.master, context.local,
                 read_monitor, caller, ranker),
         prefetcher(options, *context.counters, *context.clean_budget, read_monitor, shape, layout, fetcher),
+        pages(context.pages, shape, lease, prefetcher),
         pipeline({.inode = inode,
                   .options = options,
                   .counters = *context.counters,
@@ -70,7 +72,7 @@ struct FileDataParts {
                   .unsynced = context.unsynced,
                   .monitor = monitor,
                   .shape = shape,
-                  .changes = prefetcher,
+                  .changes = pages,
                   .caller = caller,
                   .lease = lease,
                   .layout = layout}),
@@ -94,6 +96,7 @@ struct FileDataParts {
   ReplicaRanker ranker;
   Fetcher fetcher;
   Prefetcher prefetcher;
+  PagedReader pages;
   WritePipeline pipeline;
   SmallReader small_reader;
   FileReader reader;
@@ -127,7 +130,7 @@ class FileDataHandle final : public FileData {
 
   void AttachRead(uint64_t size, std::vector<ChunkPlace> known) override {
     const FileLock lock(file_->monitor);
-    Reset();
+    Reset(ReadAheadFate::kKeptIfRead);
     file_->lease.AttachRead();
     Install(size, std::move(known));
   }
@@ -141,11 +144,12 @@ class FileDataHandle final : public FileData {
   void Detach() override {
     const FileLock lock(file_->monitor);
     if (!file_->pipeline.Clean()) file_->pipeline.failures().NoteDataLost();
-    Reset();
+    Reset(ReadAheadFate::kKeptIfRead);
   }
   void SetChunkBytes(uint64_t bytes) override {
     const FileLock lock(file_->monitor);
     file_->shape.SetChunkBytes(bytes);
+    file_->pages.OnAllChanged();
   }
   uint64_t Size() const override {
     const FileLock lock(file_->monitor);
@@ -182,6 +186,10 @@ class FileDataHandle final : public FileData {
   Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) override {
     const FileLock lock(file_->monitor);
     return file_->reader.Read(offset, buffer);
+  }
+  Result<size_t> ReadAndKeep(uint64_t offset, std::span<std::byte> buffer) override {
+    const FileLock lock(file_->monitor);
+    return file_->pages.Read(file_->reader, offset, buffer);
   }
   Result<size_t> ReadByQuorum(uint64_t offset, std::span<std::byte> buffer, QuorumRead& read) override {
     const FileLock lock(file_->monitor);
@@ -286,9 +294,13 @@ class FileDataHandle final : public FileData {
   }
 
  private:
-  void Reset() CAIRN_REQUIRES(FileRole::kLock) {
+  enum class ReadAheadFate : bool { kDropped, kKeptIfRead };
+
+  void Reset(ReadAheadFate fate = ReadAheadFate::kDropped) CAIRN_REQUIRES(FileRole::kLock) {
+    const bool keeps = fate == ReadAheadFate::kKeptIfRead && !file_->lease.epoch();
     file_->pipeline.Reset();
-    file_->prefetcher.OnAllChanged();
+    file_->pages.Clear();
+    keeps ? file_->prefetcher.OnLeaseEnded() : file_->prefetcher.OnAllChanged();
     file_->lease.Detach();
     file_->monitor.NotifyAll();
   }

@@ -45,6 +45,7 @@ class RelaySender;   // client/relay/relay_sender.h
 class SealGatherer;  // client/write/seal_gatherer.h
 class SharedWindow;  // client/write/shared_window.h
 class UnsyncedWrites;  // client/write/unsynced_writes.h
+class PageStore;     // client/read/page_store.h
 class WrittenTails;  // client/write/written_tails.h
 
 // What all files of one client share. Everything pointed to outlives every FileData made with it.
@@ -62,6 +63,7 @@ struct FileDataContext {
   LocalReader* local = nullptr;  // may be null: everything is read over the network
   WrittenTails* written = nullptr;  // may be null: what was written here is read again like everything else
   FilesAhead* ahead = nullptr;      // may be null: each file is asked for when it is read
+  PageStore* pages = nullptr;       // may be null: ReadAndKeep keeps nothing
   RelaySender* relay = nullptr;     // may be null: every write is sent to each member
   UnsyncedWrites* unsynced = nullptr;  // may be null: a sync misses what was rolled back
   DataCounters* counters = nullptr;
@@ -74,7 +76,7 @@ class FileData {
 
   virtual void AttachRead(uint64_t size, std::vector<ChunkPlace> known) = 0;
   virtual void AttachWrite(Epoch lease, uint64_t size, std::vector<ChunkPlace> known) = 0;
-  // Forgets clean data and layouts. Precondition: nothing dirty, or the lease was lost (dirty data is then
+  // Forgets clean data and layouts, but for read-ahead that the next read lease may find unchanged. Precondition: nothing dirty, or the lease was lost (dirty data is then
   // dropped and every open handle gets an error).
   virtual void Detach() = 0;
   // Only while it is detached.
@@ -98,6 +100,8 @@ class FileData {
   virtual Result<std::optional<uint64_t>> Seek(uint64_t offset, bool data) = 0;
 
   virtual Result<size_t> Read(uint64_t offset, std::span<std::byte> buffer) = 0;
+  // As Read, and repeats are served from memory while the lease lasts.
+  virtual Result<size_t> ReadAndKeep(uint64_t offset, std::span<std::byte> buffer) { return Read(offset, buffer); }
   // As Read, from several replicas that must agree. Adds to `read.findings`, also when it fails.
   virtual Result<size_t> ReadByQuorum(uint64_t offset, std::span<std::byte> buffer, QuorumRead& read) {
     return Status(StatusCode::kNotSupported, "this file has no replicas");

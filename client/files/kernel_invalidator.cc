@@ -105,8 +105,8 @@ bool KernelInvalidator::CheckKeptPages(const FilePtr& file) {
 bool KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& file) {
   if (listener_ == nullptr) return true;
   auto work = std::make_shared<Invalidation>();
-  Run([this, inode, work] {
-    listener_->InvalidateInode(inode, /*data=*/rules_.Hold(ClientRule::kPagesBeforeAnswer));
+  Run([this, inode, file, work] {
+    DropPages(inode, file);
     work->Finish();
   });
   const auto give_up = steady_clock::now() + kPagesWait;
@@ -125,6 +125,39 @@ bool KernelInvalidator::InvalidateInodeBounded(InodeId inode, const FilePtr& fil
   }
   if (blocked) --file->blocked_invalidations;
   return work->WaitFor({});
+}
+
+void KernelInvalidator::DropPages(InodeId inode, const FilePtr& file) {
+  uint64_t deferrals = 0;
+  if (file) {
+    const MutexLock lock(file->mu);
+    if (file->mapped.pending()) deferrals = file->mapped.deferrals();
+  }
+  listener_->InvalidateInode(inode, /*data=*/rules_.Hold(ClientRule::kPagesBeforeAnswer));
+  if (deferrals == 0) return;
+  listener_->AwaitWriteBack(inode);
+  const MutexLock lock(file->mu);
+  file->mapped.OnDropped(deferrals);
+}
+
+void KernelInvalidator::WriteBackMapped(const FilePtr& file, const std::function<void()>& waiting) {
+  if (listener_ == nullptr || !HasDeferredPages(file)) return;
+  const uint64_t tenure = cache_->Lease(file->inode).tenure;
+  auto work = std::make_shared<Invalidation>();
+  Run([this, file, work] {
+    DropPages(file->inode, file);
+    work->Finish();
+  });
+  const auto patient_until = steady_clock::now() + kPagesWait;
+  ++file->blocked_invalidations;
+  while (!work->WaitFor(kPagesWaitContended) && !ThreadInterrupted() &&
+         cache_->Lease(file->inode).tenure == tenure) {
+    waiting();
+    // A page that waits for the master may be queued behind the recall that waits here.
+    const MutexLock lock(file->mu);
+    if (!file->awaited.empty() && steady_clock::now() >= patient_until) break;
+  }
+  --file->blocked_invalidations;
 }
 
 void KernelInvalidator::InvalidateAttributes(InodeId inode) {

@@ -32,6 +32,9 @@ class KernelInvalidator {
   // Attributes and pages. Waits about two seconds at most. `file` may be null. False: not all are gone yet.
   bool InvalidateInodeBounded(InodeId inode, const FilePtr& file);
   void InvalidateAttributes(InodeId inode);
+  // If lock calls have left mapped pages in the kernel. Waits as long as they can be written under the
+  // present lease, and calls `waiting` meanwhile.
+  void WriteBackMapped(const FilePtr& file, const std::function<void()>& waiting);
 
   // For a lease that goes for lack of room, after MarkRecalled and before Remove. True: the pages may stay
   // unless the file is open after Remove, because nobody reads them without CheckKeptPages.
@@ -49,6 +52,8 @@ class KernelInvalidator {
 
  private:
   void Run(std::function<void()> work);
+  // Blocks. `file` may be null.
+  void DropPages(InodeId inode, const FilePtr& file);
   bool InvalidateAround(InodeId inode, OpenFile& file);
 
   LeaseCache* const cache_;

@@ -109,11 +109,13 @@ Status LeaseGate::Acquire(const FilePtr& file, const LeaseNeed& need, const Call
   const LeaseKind held_before = cache_->Lease(file->inode).kind;
   std::optional<Acquiring> waiting(std::in_place, *file, need.locked);
   bool entered = false;
+  const auto asked = steady_clock::now();
   const auto on_reply = [&](const proto::Reply& reply) {
     if (!Grants(reply, file->inode, kind)) return;
     MutexLock lock(file->mu);
     file->lease.EnterWithGrant();
     file->granted = steady_clock::now();
+    if (kind == LeaseKind::kWrite) file->read_turn.OnWriteGranted(file->granted, file->granted - asked);
     entered = true;
   };
   const auto make = [&] {
@@ -196,6 +198,7 @@ void LeaseGate::NoteReadGrant(InodeId inode) {
   files_->Visit(inode, [this](OpenFile& file) {
     MutexLock lock(file.mu);
     file.read_granted_ns = clock_->NowNanos();
+    if (file.lease.held().kind == LeaseKind::kNone) file.granted = steady_clock::now();
   });
 }
 

@@ -29,7 +29,9 @@
 #include "client/data/file_data.h"
 #include "client/files/append_state.h"
 #include "client/files/credit_account.h"
+#include "client/files/deferred_pages.h"
 #include "client/files/file_lease.h"
+#include "client/files/read_turn.h"
 #include "client/files/uncommitted_attributes.h"
 #include "client/files/untold_losses.h"
 #include "client/files/write_turn.h"
@@ -141,6 +143,10 @@ struct OpenFile {
   std::chrono::steady_clock::time_point flush_advanced CAIRN_GUARDED_BY(mu){};
   FileAppendState appends CAIRN_GUARDED_BY(mu);
   WriteTurn turn CAIRN_GUARDED_BY(mu);
+  ReadTurn read_turn CAIRN_GUARDED_BY(mu);
+  DeferredPages mapped CAIRN_GUARDED_BY(mu);
+  // On the client's clock: the last recall, or request for a write lease to cover mapped pages.
+  int64_t contested_ns CAIRN_GUARDED_BY(mu) = kNever;
   CreditAccount credit CAIRN_GUARDED_BY(mu);
 };
 using FilePtr = std::shared_ptr<OpenFile>;
@@ -168,6 +174,11 @@ class Acquiring {
 inline HeldLease Attached(OpenFile& file) {
   MutexLock lock(file.mu);
   return file.lease.held();
+}
+
+inline bool HasDeferredPages(const FilePtr& file) {
+  MutexLock lock(file->mu);
+  return file->mapped.pending();
 }
 
 inline bool EndsInHole(OpenFile& file) {

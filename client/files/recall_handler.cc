@@ -129,9 +129,11 @@ bool RecallHandler::MayReadOn(const proto::RecallItem& item) {
 
 // Keeps a new lease briefly while operations follow each other closely, so that a burst does not pay a
 // hand-over per record. A writer that alternates with another mount is idle, and returns it at once.
-void RecallHandler::LetBurstGoOn(OpenFile& file, milliseconds allowed_turn) {
+void RecallHandler::LetBurstGoOn(OpenFile& file, const proto::RecallItem& item) {
+  const milliseconds allowed_turn(item.turn_ms());
+  const bool for_reader = item.keep() == proto::LEASE_READ;
   while (!shutdown_->stopping()) {
-    const uint64_t dirty_bytes = allowed_turn.count() == 0 ? 0 : file.data->DirtyBytes();
+    const uint64_t dirty_bytes = allowed_turn.count() == 0 && !for_reader ? 0 : file.data->DirtyBytes();
     steady_clock::duration pause{};
     {
       const MutexLock lock(file.mu);
@@ -144,9 +146,25 @@ void RecallHandler::LetBurstGoOn(OpenFile& file, milliseconds allowed_turn) {
       }
       const auto now = steady_clock::now();
       pause = std::min(file.lease.users() > 0 ? gap : file.left + gap - now, file.granted + length - now);
+      if (for_reader && file.handles > 0 && file.turn.HasRoom(dirty_bytes))
+        pause = std::max(pause, file.read_turn.writer_until() - now);
     }
     if (pause <= steady_clock::duration::zero()) return;
     std::this_thread::sleep_for(std::min<steady_clock::duration>(pause, milliseconds(10)));
+  }
+}
+
+void RecallHandler::LetReaderGoOn(OpenFile& file, const proto::RecallItem& item) {
+  while (!shutdown_->stopping() && item.keep() == proto::LEASE_NONE) {
+    steady_clock::duration pause{};
+    {
+      const MutexLock lock(file.mu);
+      const auto now = steady_clock::now();
+      const auto idle_at = (file.lease.users() > 0 ? now : file.left) + ReadTurn::kLongestPause;
+      pause = std::min(idle_at, file.granted + file.read_turn.ReaderLength()) - now;
+    }
+    if (pause <= steady_clock::duration::zero()) return;
+    std::this_thread::sleep_for(pause);
   }
 }
 
@@ -179,7 +197,10 @@ void RecallHandler::ReturnLease(const FilePtr& file, const proto::RecallItem& it
   const std::function<void(uint64_t)> progress = ProgressReporter(*file, item);
   file->data->Expedite();
   const bool hands_over = !item.deleting() && cache_->Lease(file->inode).kind == LeaseKind::kWrite;
-  if (hands_over) LetBurstGoOn(*file, milliseconds(item.turn_ms()));
+  if (hands_over) LetBurstGoOn(*file, item);
+  if (!hands_over && !item.deleting() && !item.for_room()) LetReaderGoOn(*file, item);
+  if (MutexLock lock(file->mu); !item.for_room()) file->contested_ns = file->shared.clock->NowNanos();
+  kernel_->WriteBackMapped(file, [&] { progress(file->data->DirtyBytes()); });
   const auto turn_ended = steady_clock::now();
   const uint64_t dirty_bytes = file->data->DirtyBytes();
   file->data->ExpediteReads(true);

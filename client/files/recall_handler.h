@@ -9,7 +9,9 @@
 //   - It does not wait for operations outside the gate, which may wait for the master to finish what the
 //     recall is for.
 //   - It waits for the rest of a split append with a bound, and with the gate open (append_hold.h).
-//   - It waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page may be
+//   - It waits for mapped pages while they can be written under the lease, with the gate open.
+//   - Otherwise it waits for the kernel with a bound. Invalidating pages waits for locked pages, and a page
+//   may be
 //     locked by a write of this very mount that waits for the master (then 20 ms; its page is written under
 //     the new lease, and dropped after it). Names are dropped without a lock, or waited out
 //     (fuse/kernel_cache.h).
@@ -90,7 +92,8 @@ class RecallHandler {
   bool MayReadOn(const proto::RecallItem& item);
   // A function of the dirty bytes left, which reports to the master once a second.
   std::function<void(uint64_t)> ProgressReporter(OpenFile& file, const proto::RecallItem& item);
-  void LetBurstGoOn(OpenFile& file, std::chrono::milliseconds allowed_turn);
+  void LetBurstGoOn(OpenFile& file, const proto::RecallItem& item);
+  void LetReaderGoOn(OpenFile& file, const proto::RecallItem& item);
   // Ends the file's lease and answers.
   void ReturnLease(const FilePtr& file, const proto::RecallItem& item);
   // Behind the closed gate: flushes and seals. The item has a write lease if there is something to commit.

@@ -30,9 +30,10 @@ class WriteTurn {
     max_dirty_bytes_ = std::max(kLeastBytes, static_cast<uint64_t>(bytes));
   }
 
+  bool HasRoom(uint64_t dirty_bytes) const { return dirty_bytes < max_dirty_bytes_; }
   // From the grant. `allowed` is the master's limit.
   Duration Length(Duration allowed, uint64_t dirty_bytes) const {
-    if (!eager_ || interleaves_ || dirty_bytes >= max_dirty_bytes_) return {};
+    if (!eager_ || interleaves_ || !HasRoom(dirty_bytes)) return {};
     return std::min({allowed, 10 * handover_, Duration(kLongestTurn)});
   }
 

@@ -69,12 +69,16 @@ bool IsWithinAppend(const FilePtr& file) {
 
 }  // namespace
 
+void ClientHandover::WriteBackMappedPages() { client_.mapped_.WriteBackAll(); }
+
 void ClientHandover::WithdrawLockWaits() { client_.locks_.WithdrawWaits(); }
 
 Status ClientHandover::Settle() {
   const std::vector<FilePtr> files = client_.files_.All();
   if (std::ranges::any_of(files, IsWithinAppend))
     return {StatusCode::kWouldBlock, "a program is in the middle of an append"};
+  if (std::ranges::any_of(files, HasDeferredPages))
+    return {StatusCode::kWouldBlock, "mapped pages are still being written back"};
   // First, because ending a lease would drop what cannot be written.
   for (const FilePtr& file : files) {
     CAIRN_ASSIGN_OR_RETURN(const FileUse use, EnterIfWriting(file, Deadline::max()));

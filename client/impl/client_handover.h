@@ -15,6 +15,7 @@ class ClientHandover final : public Handover {
  public:
   explicit ClientHandover(ClientImpl* client) : client_(*client) {}
 
+  void WriteBackMappedPages() override;
   void WithdrawLockWaits() override;
   Status Settle() override;
   bool Freeze(proto::ClientHandover* record) override;

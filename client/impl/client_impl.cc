@@ -111,6 +111,8 @@ ClientImpl::ClientImpl(ClientParts parts)
       evictor_(&cache_, &shutdown_, &master_, &files_, &holds_, &kernel_, &access_times_, &purger_,
                workers_.get()),
       suspender_(&session_, &cache_, &shutdown_, &files_, &lowering_, &evictor_, workers_.get()),
+      mapped_({&cache_, &shutdown_, &files_, &handles_, &gate_, &kernel_, workers_.get(), parts.clock,
+               parts.service_rules}),
       removed_(parts.listener),
       attributes_(&session_, &cache_, &master_, &files_, &gate_, &commits_, &removed_, parts.rules),
       lookups_(&session_, &cache_, &master_, &attributes_),

@@ -33,6 +33,7 @@
 #include "client/files/lease_lowering.h"
 #include "client/files/lease_purger.h"
 #include "client/files/lease_runner.h"
+#include "client/files/mapped_files.h"
 #include "client/files/master_calls.h"
 #include "client/files/open_file_table.h"
 #include "client/files/open_holds.h"
@@ -147,7 +148,9 @@ class ClientImpl final : public Client {
   }
   Status SetXattr(const Caller& caller, InodeId inode, const std::string& name, const std::string& value,
                   uint32_t flags) override {
-    return xattrs_.SetXattr(caller, inode, name, value, flags);
+    CAIRN_ASSIGN_OR_RETURN(const bool held,
+                           attribute_writer_.HoldModeOfAcl(caller, inode, name, value, flags));
+    return held ? Status::Ok() : xattrs_.SetXattr(caller, inode, name, value, flags);
   }
   Status RemoveXattr(const Caller& caller, InodeId inode, const std::string& name) override {
     return xattrs_.RemoveXattr(caller, inode, name);
@@ -230,6 +233,7 @@ class ClientImpl final : public Client {
   }
   void SendHeld(Sender sender) override { writes_.SendHeld(sender); }
   bool MayBeLocked(Handle handle) override { return lock_ops_.MayBeLocked(handle); }
+  bool DeferMappedPages(Handle handle, Mapping mapping) override { return mapped_.Defer(handle, mapping); }
   Status Fsync(Handle handle, bool data_only) override { return syncs_.Fsync(handle, data_only); }
   Status FsyncInode(InodeId inode) override { return syncs_.FsyncInode(inode); }
   Status Close(Handle handle) override { return opens_.Close(handle); }
@@ -323,6 +327,7 @@ class ClientImpl final : public Client {
   LeasePurger purger_;
   LeaseEvictor evictor_;
   Suspender suspender_;
+  MappedFiles mapped_;
 
   RemovedInodes removed_;
   AttributeReader attributes_;

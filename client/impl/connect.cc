@@ -9,6 +9,7 @@
 #include "client/data/file_data.h"
 #include "client/read/files_ahead.h"
 #include "client/read/local_reader.h"
+#include "client/read/page_store.h"
 #include "client/io/scheduler.h"
 #include "client/relay/locality.h"
 #include "client/relay/relay_sender.h"
@@ -41,7 +42,8 @@ struct DataPath {
       : dirty(options.dirty_limit_bytes),
         window(options.dirty_limit_bytes),
         clean(options.cache_bytes),
-        written(options.cache_bytes / 2) {}
+        written(options.cache_bytes / 2),
+        pages(options.cache_bytes) {}
   ~DataPath() {
     if (relay != nullptr) relay->Stop();
     if (transport != nullptr) transport->Stop();
@@ -57,6 +59,7 @@ struct DataPath {
   SharedWindow window;
   ByteBudget clean;
   WrittenTails written;
+  PageStore pages;
   UnsyncedWrites unsynced;
   DataCounters counters;
   CapabilityCache capabilities;
@@ -152,6 +155,7 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
                     .local = raw->local.get(),
                     .written = &raw->written,
                     .ahead = &raw->ahead,
+                    .pages = &raw->pages,
                     .counters = &raw->counters};
     raw->context.options.window_bytes = options.window_bytes;
     raw->context.options.read_ahead_bytes = options.read_ahead_bytes;

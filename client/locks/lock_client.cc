@@ -20,6 +20,8 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr size_t kMaxDelegated = 4'096;
+// From a close to the kernel's report that it was the last one, on a busy machine.
+constexpr auto kLongestClose = milliseconds(100);
 constexpr auto kLockPoll = milliseconds(50);
 
 Lock ToLock(InodeId inode, const LockRequest& request) {
@@ -173,7 +175,7 @@ bool LockClient::HoldBack(Ops::iterator op) {
   if (handles == file->second.handles_of.end()) return false;
   const SteadyTime since = steady_clock::now() - milliseconds(hold_back_ms_);
   const bool ending = std::any_of(handles->second.begin(), handles->second.end(), [&](uint64_t handle) {
-    const auto closing = closing_.find(handle);
+    const auto closing = closing_.find({op->second.lock.inode, handle});
     return closing != closing_.end() && closing->second >= since;
   });
   if (!ending) return false;
@@ -352,8 +354,26 @@ void LockClient::GiveBack(InodeId inode, bool reader) {
 void LockClient::OnReturn(InodeId inode) {
   std::lock_guard lock(mu_);
   if (delegated_.contains(inode)) return GiveBack(inode, true);
-  // The answer that made this client the one to decide was lost, or this one's: the master waits for a word.
-  ReturnUnused(inode);
+  // The master waits for a word. It is about to refuse somebody, or the answer that made this client the one to decide was lost.
+  if (!IsClosing(inode)) return ReturnUnused(inode);
+  if (unanswered_.try_emplace(inode, Unanswered{steady_clock::now()}).first->second.count++ != 0) return;
+  run_later_(kLongestClose.count() + 1, [this, inode] {
+    std::lock_guard lock(mu_);
+    AnswerHeldBack(inode);
+  });
+}
+
+bool LockClient::IsClosing(InodeId inode) const {
+  const SteadyTime since = steady_clock::now() - kLongestClose;
+  return std::any_of(closing_.lower_bound({inode, 0}), closing_.upper_bound({inode, UINT64_MAX}),
+                     [&](const auto& closing) { return closing.second >= since; });
+}
+
+void LockClient::AnswerHeldBack(InodeId inode) {
+  const auto waiting = unanswered_.find(inode);
+  if (waiting == unanswered_.end() || (IsClosing(inode) && steady_clock::now() < waiting->second.since + kLongestClose)) return;
+  for (int left = waiting->second.count; left > 0 && !stopped_; --left) delegated_.contains(inode) ? GiveBack(inode, true) : ReturnUnused(inode);
+  unanswered_.erase(waiting);
 }
 
 void LockClient::ReturnUnused(InodeId inode) {
@@ -419,7 +439,7 @@ Status LockClient::Closed(InodeId inode, Handle handle, uint64_t owner) {
     const bool had = file->second.handles_of.erase(owner) != 0;
     for (const auto& [other, handles] : file->second.handles_of) {
       if (handles.contains(static_cast<uint64_t>(handle)))
-        closing_[static_cast<uint64_t>(handle)] = steady_clock::now();
+        closing_[{inode, static_cast<uint64_t>(handle)}] = steady_clock::now();
     }
     if (!had) return Status::Ok();
     if (!MayHold(inode, LockSpace::kRecord, owner)) {
@@ -453,7 +473,6 @@ void LockClient::Released(InodeId inode, Handle handle, uint64_t flock_owner) {
   {
     std::lock_guard lock(mu_);
     lost_handles_.erase(number);
-    closing_.erase(number);
     const auto file = files_.find(inode);
     if (file != files_.end()) {
       auto& handles_of = file->second.handles_of;
@@ -477,11 +496,13 @@ void LockClient::Released(InodeId inode, Handle handle, uint64_t flock_owner) {
     const LockRequest all{.flock = space == LockSpace::kFlock, .kind = LockKind::kUnlock, .owner = owner};
     Run(Begin(inode, all, [](const Status&) {}));
   }
-  if (gone.empty()) return;
-  // Those who were refused because of it are first in line.
   Finished finished;
   {
     std::lock_guard lock(mu_);
+    closing_.erase({inode, number});  // only now, so that no answer overtakes the unlocks
+    AnswerHeldBack(inode);
+    if (gone.empty()) return;
+    // Those who were refused because of it are first in line.
     std::vector<uint64_t> again;
     for (const auto& [ticket, op] : ops_) {
       if (held_back_ == 0) break;

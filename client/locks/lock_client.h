@@ -22,7 +22,7 @@
 // The kernel reports the end of an open file (Released) without waiting for it, right after the close
 // (Closed). Who asks for a lock just then and must not wait would be refused by an owner that is gone, so
 // such a refusal is held back for a moment, until the open file has ended or it turns out that somebody else
-// has it open as well.
+// has it open as well. The master asks before it refuses another client, and that answer is held back likewise.
 //
 // Thread-safety: any thread; those marked [reader] only from the session's reader.
 #pragma once
@@ -140,6 +140,9 @@ class LockClient {
   void TakeDelegation(InodeId inode);
   void GiveBack(InodeId inode, bool reader);
   void ReturnUnused(InodeId inode);
+  // An open file with locks on the inode may be about to end.
+  bool IsClosing(InodeId inode) const;
+  void AnswerHeldBack(InodeId inode);
   // What is held whatever became of the requests without an answer.
   locks::LockTable SurelyHeld() const;
   // The master knows only the claims on this file now, and not what was decided here since.
@@ -175,8 +178,13 @@ class LockClient {
   locks::LockTable released_while_away_;     // under a delegation, since the first such Hello
   uint64_t uses_ = 0;
   std::set<uint64_t> lost_handles_;
-  std::map<uint64_t, SteadyTime> closing_;  // handles with locks that somebody has just closed
+  std::map<std::pair<InodeId, uint64_t>, SteadyTime> closing_;  // handles with locks that somebody has just closed
   size_t held_back_ = 0;
+  struct Unanswered {
+    SteadyTime since;
+    int count = 0;
+  };
+  std::map<InodeId, Unanswered> unanswered_;  // calls of OnReturn that wait for the end of an open file
   std::set<uint64_t> deferred_;  // tickets
 };
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <mutex>
+#include <string_view>
 #include <utility>
 
 #include "client/interrupt.h"
@@ -22,6 +23,21 @@ bool OnlyGivesRights(const NodeView& view, uint32_t mode) {
   const uint32_t before = view.attr.mode;
   if (mode == before) return true;
   return (before & ~mode) == 0 && (mode & ~before & ~kRights) == 0 && !view.has_xattrs;
+}
+
+// Empty unless `acl` has the entries of owner, group and others alone (linux/posix_acl_xattr.h).
+std::optional<uint32_t> RightsOfMinimalAcl(std::string_view acl) {
+  using namespace std::string_view_literals;
+  constexpr size_t kEntryBytes = 8;
+  if (acl.size() != 4 + 3 * kEntryBytes || !acl.starts_with("\2\0\0\0"sv)) return std::nullopt;
+  acl.remove_prefix(4);
+  uint32_t rights = 0;
+  for (const char tag : {'\x01', '\x04', '\x20'}) {
+    if (acl[0] != tag || acl[1] != 0 || (acl[2] & ~7) != 0 || acl[3] != 0) return std::nullopt;
+    rights = rights << 3 | static_cast<uint32_t>(acl[2]);
+    acl.remove_prefix(kEntryBytes);
+  }
+  return rights;
 }
 
 }  // namespace
@@ -101,6 +117,19 @@ Result<Entry> AttributeWriter::SetAttr(const Caller& caller, InodeId inode, cons
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request)));
   if (order.owns_lock()) order.unlock();
   return attributes_->EntryAfter(caller, inode, reply.entry().attr(), before);
+}
+
+Result<bool> AttributeWriter::HoldModeOfAcl(const Caller& caller, InodeId inode, const std::string& name,
+                                            const std::string& value, uint32_t flags) {
+  const std::optional<uint32_t> rights =
+      name == AbsentXattrs::kAccessAcl && flags == 0 ? RightsOfMinimalAcl(value) : std::nullopt;
+  const FilePtr file = rights ? files_->Find(inode) : nullptr;
+  const std::optional<NodeView> view = file ? cache_->Find(inode) : std::nullopt;
+  // A stored list has to be removed.
+  if (!view || view->lease.kind != LeaseKind::kWrite || view->attr.has_acl) return false;
+  CAIRN_ASSIGN_OR_RETURN(const std::optional<Entry> changed,
+                         HoldAttributes(caller, file, {.mode = (view->attr.mode & ~kRights) | *rights}));
+  return changed && !changed->attr.has_acl;
 }
 
 Result<std::optional<Entry>> AttributeWriter::HoldAttributes(const Caller& caller, const FilePtr& file,

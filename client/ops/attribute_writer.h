@@ -14,6 +14,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 
 #include "client/cache/lease_cache.h"
 #include "client/files/access_times.h"
@@ -43,6 +44,10 @@ class AttributeWriter {
 
   // As in Client.
   Result<Entry> SetAttr(const Caller& caller, InodeId inode, const SetAttributes& change);
+  // Takes the arguments of SetXattr. True: they are an access list that only repeats a mode, as cp -a sets
+  // one, and that mode is held.
+  Result<bool> HoldModeOfAcl(const Caller& caller, InodeId inode, const std::string& name,
+                             const std::string& value, uint32_t flags);
 
  private:
   // The file after a change that the holder of its lease may make alone; nullopt: the master decides.

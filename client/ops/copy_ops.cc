@@ -70,7 +70,7 @@ Result<uint64_t> CopyOps::CopyParts(OpenHandle& to, uint64_t offset, std::span<c
 Result<uint64_t> CopyOps::CopyHere(OpenHandle& from, uint64_t from_offset, OpenHandle& to, uint64_t to_offset,
                                    uint64_t length) {
   std::vector<std::byte> buffer(std::min(length, kHereBytes));
-  CAIRN_ASSIGN_OR_RETURN(const size_t got, reads_->ReadFile(from, from_offset, buffer, from.flags.no_atime));
+  CAIRN_ASSIGN_OR_RETURN(const size_t got, reads_->ReadFile(from, from_offset, buffer, {.no_atime = from.flags.no_atime}));
   if (got == 0) return uint64_t{0};
   CAIRN_RETURN_IF_ERROR(writes_->WriteFile(to, &to_offset, std::span(buffer).first(got), false));
   copied_here_.fetch_add(got, std::memory_order_relaxed);

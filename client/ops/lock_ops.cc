@@ -10,8 +10,12 @@ LockOps::LockOps(LockClient* locks, HandleTable* handles) : locks_(locks), handl
 
 uint64_t LockOps::BeginLock(const LockRequest& request, LockDone done) {
   const HandlePtr handle = handles_->Find(request.handle);
-  if (handle) { const MutexLock lock(handle->file->mu); handle->file->turn.OnAppendOrLock(); }
-return locks_->Begin(handle ? handle->file->inode : InodeId{}, request, std::move(done));
+  if (handle) {
+    const MutexLock lock(handle->file->mu);
+    handle->file->turn.OnAppendOrLock();
+    handle->file->read_turn.OnLock();
+  }
+  return locks_->Begin(handle ? handle->file->inode : InodeId{}, request, std::move(done));
 }
 
 void LockOps::RunLock(uint64_t ticket) { locks_->Run(ticket); }

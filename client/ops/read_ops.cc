@@ -26,7 +26,7 @@ Result<size_t> ReadOps::Read(Handle number, uint64_t offset, std::span<std::byte
       return cache_->UnreadSmallFiles(after, through);
     });
   }
-  return ReadFile(*handle, offset, buffer, FlagsNow(*handle, now).no_atime);
+  return ReadFile(*handle, offset, buffer, FlagsNow(*handle, now));
 }
 
 Result<std::optional<uint64_t>> ReadOps::Seek(Handle number, uint64_t offset, bool data) {
@@ -44,7 +44,7 @@ Result<std::map<uint64_t, ReadSource>> ReadOps::Sources(Handle number) {
 }
 
 Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer,
-                                 bool no_atime, QuorumRead* quorum) {
+                                 const StatusFlags& flags, QuorumRead* quorum) {
   const FilePtr& file = handle.file;
   LeaseNeed need{.kind = LeaseKind::kRead, .offset = offset, .locked = {offset, offset + buffer.size()}};
   if (handle.flags.write) {
@@ -53,8 +53,12 @@ Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<
   }
   return runner_->Read({file, handle.caller, need, Turn::kNone, &handle}, [&] {
     Result<size_t> read = quorum != nullptr ? file->data->ReadByQuorum(offset, buffer, *quorum)
+                          : flags.uncached  ? file->data->ReadAndKeep(offset, buffer)
                                             : file->data->Read(offset, buffer);
-    if (read.ok()) access_times_->NoteRead(handle, no_atime);  // under the lease
+    if (!read.ok()) return read;
+    access_times_->NoteRead(handle, flags.no_atime);  // under the lease
+    const MutexLock lock(file->mu);
+    file->read_turn.OnRead(offset, *read, *read == buffer.size());
     return read;
   });
 }

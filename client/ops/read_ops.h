@@ -31,8 +31,8 @@ class ReadOps {
   Result<std::map<uint64_t, ReadSource>> Sources(Handle number);
 
   // Read for a handle that was found and checked.
-  Result<size_t> ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer, bool no_atime,
-                          QuorumRead* quorum = nullptr);
+  Result<size_t> ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer,
+                          const StatusFlags& flags, QuorumRead* quorum = nullptr);
 
  private:
   LeaseCache* const cache_;

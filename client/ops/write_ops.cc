@@ -56,14 +56,14 @@ Result<uint64_t> WriteOps::Write(Handle number, uint64_t offset, std::span<const
   const uint64_t errors = flags.direct || flags.sync ? handle->file->data->LastWriteError().number : 0;
   CAIRN_RETURN_IF_ERROR(handles_->TakeError(*handle));
   const uint64_t asked = offset;
-  const Status written = WriteFile(*handle, &offset, data, flags.append);
+  const Status written = WriteFile(*handle, &offset, data, flags.append, flags.mapped);
   // A kernel that believed the end to be elsewhere has put the bytes into its pages there.
   if (offset != asked) kernel_->InvalidateLater(handle->file->inode);
   CAIRN_RETURN_IF_ERROR(AfterWrite(*handle, written, flags, errors, offset, data.size()));
   return offset;
 }
 
-Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append) {
+Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append, bool mapped) {
   WriteOrigin* const origin = WriteOriginScope::Current();
   OpenFile& file = *handle.file;
   {
@@ -85,6 +85,7 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
     // Where an append will end up is a guess: others may have gone on to the next chunk.
     op.need.offset = write.append ? std::max(*offset, file.data->Size()) : *offset;
     return runner_->Run(op, [&] {
+      if (mapped) CAIRN_RETURN_IF_ERROR(CheckMappedPages(file));
       look_up = unchecked && NeedsPlacement(handle, write, op.lease);
       return look_up ? Status::Ok() : WriteStep(op, handle, offset, data, write, piece);
     });
@@ -93,6 +94,16 @@ Status WriteOps::WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const
   if (!look_up) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(write.append, AskWhetherAppends(handle, write, *origin));
   return run(/*unchecked=*/false);
+}
+
+Status WriteOps::CheckMappedPages(OpenFile& file) {
+  const MutexLock lock(file.mu);
+  if (!file.mapped.pending()) return Status::Ok();
+  const std::optional<NodeView> view = cache_->Peek(file.inode);
+  if (!view) return {StatusCode::kLeaseLost, "the write lease was lost meanwhile"};
+  if (file.mapped.AdmitWriteBack(*view)) return Status::Ok();
+  return {StatusCode::kIoError, "inode " + ToString(file.inode) +
+                                    ": its write lease was lost while mapped pages were unwritten, and another client has changed it since"};
 }
 
 Status WriteOps::WriteStep(Operation& op, OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data,

@@ -46,7 +46,10 @@ class WriteOps {
   void SendHeld(Sender sender);
 
   // Buffers a write for a handle that was found and checked. With `append`, moves *offset to the end.
-  Status WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append);
+  Status WriteFile(OpenHandle& handle, uint64_t* offset, std::span<const std::byte> data, bool append,
+                   bool mapped = false);
+  // Before pages of a mapping are written.
+  Status CheckMappedPages(OpenFile& file);
   // Flushes or syncs after a write with O_DIRECT or O_SYNC. Returns the file's error if it has a new one, or
   // else `status`. `errors`: the file's WriteError::number before the write. The range is as in FlushFile.
   Status AfterWrite(OpenHandle& handle, Status status, const StatusFlags& flags, uint64_t errors,

@@ -53,7 +53,7 @@ void Prefetcher::Prefetch(ReadAhead::Range range, const WriteView& view) {
     }
     Result<ReadSource> source = view.SourceAt(index);
     if (!source.ok()) break;
-    if (const auto* cached = cache_.Find(at); cached != nullptr) {
+    if (const auto* cached = FindCurrent(at, *source); cached != nullptr) {
       n = std::min(n, cached->end - at);
     } else if (source->kind == ReadSource::kReplicas && in_chunk < source->length) {
       n = std::min(n, cache_.NextStart(at, at + n) - at);
@@ -82,7 +82,7 @@ void Prefetcher::PlanGap(uint64_t index, const ReadSource& source, Gap gap, uint
     const uint64_t at = chunk_start + gap.offset;
     uint64_t n = 0;
     FetchRef fetch;
-    if (auto* range = cache_.Find(at); range != nullptr) {
+    if (auto* range = FindCurrent(at, source); range != nullptr) {
       n = std::min(gap.length, range->end - at);
       fetch = range->value;
     } else {
@@ -110,6 +110,22 @@ void Prefetcher::OnAllChanged() {
   const ReadLock lock(read_monitor_);
   if (!cache_.empty()) clean_budget_.Release(cache_.Clear());
   read_ahead_.Reset();
+}
+
+void Prefetcher::OnLeaseEnded() {
+  const ReadLock lock(read_monitor_);
+  first_age_of_lease_ = cache_.next_age();
+  read_ahead_.Reset();
+}
+
+ReadCache<FetchRef>::Range* Prefetcher::FindCurrent(uint64_t offset, const ReadSource& source) {
+  auto* const range = cache_.Find(offset);
+  if (range == nullptr || range->age >= first_age_of_lease_) return range;
+  const Fetch& fetch = *range->value;
+  const bool same = fetch.exact && source.exact && fetch.chunk == source.chunk && fetch.want == source.want;
+  if ((same && fetch.status.ok()) || !options_.rules.Hold(ServiceRule::kReadAheadIsChecked)) return range;
+  clean_budget_.Release(cache_.Invalidate(offset, offset + 1));
+  return nullptr;
 }
 
 // What was read ahead for an application that stopped reading must not keep others from reading ahead.

@@ -1,5 +1,5 @@
 // Reads ahead of sequential readers of one file, and keeps those fetches until they are consumed, overwritten
-// or idle.
+// or idle. They outlive a read lease, and serve under the next if their chunk still has the same version.
 //
 // Thread-safety: guarded by the read lock. Adding or using a range needs the file lock too: a write between
 // choosing the stamp and adding the range would otherwise leave stale bytes here.
@@ -41,8 +41,12 @@ class Prefetcher final : public ChangeListener {
   void Consume(uint64_t offset, uint64_t length) CAIRN_EXCLUDES(ReadRole::kLock);
   void OnChanged(uint64_t offset, uint64_t end) override CAIRN_EXCLUDES(ReadRole::kLock);
   void OnAllChanged() override CAIRN_EXCLUDES(ReadRole::kLock);
+  void OnLeaseEnded() CAIRN_EXCLUDES(ReadRole::kLock);
 
  private:
+  // The range at that offset of the file. Drops one that is of another version than `source`.
+  ReadCache<FetchRef>::Range* FindCurrent(uint64_t offset, const ReadSource& source)
+      CAIRN_REQUIRES(ReadRole::kLock);
   void ArmCacheExpiry() CAIRN_REQUIRES(ReadRole::kLock);
   void ExpireCache() CAIRN_EXCLUDES(ReadRole::kLock);
 
@@ -56,6 +60,7 @@ class Prefetcher final : public ChangeListener {
 
   ReadAhead read_ahead_ CAIRN_GUARDED_BY(ReadRole::kLock) = ReadAhead(options_.read_ahead_bytes);
   ReadCache<FetchRef> cache_ CAIRN_GUARDED_BY(ReadRole::kLock);
+  uint64_t first_age_of_lease_ CAIRN_GUARDED_BY(ReadRole::kLock) = 0;  // in cache_
   bool cache_expiry_armed_ CAIRN_GUARDED_BY(ReadRole::kLock) = false;
   int64_t last_read_ns_ CAIRN_GUARDED_BY(ReadRole::kLock) = 0;
 };

@@ -64,6 +64,8 @@ class ReadCache {
     return std::exchange(bytes_, 0);
   }
 
+  // Above the age of every range that is here.
+  uint64_t next_age() const { return next_age_; }
   bool empty() const { return ranges_.empty(); }
   uint64_t bytes() const { return bytes_; }
 

@@ -48,7 +48,8 @@ Result<size_t> ReplicaClient::Read(Handle number, uint64_t offset, std::span<std
   if (!handle || !handle->flags.read) return BadHandle();
   CAIRN_RETURN_IF_ERROR(deps_.pacer->BeforeRead(number, offset, buffer.size()));
   QuorumRead read{.all = quorum == ReadQuorum::kAll};
-  Result<size_t> result = deps_.reads->ReadFile(*handle, offset, buffer, handle->flags.no_atime, &read);
+  Result<size_t> result =
+      deps_.reads->ReadFile(*handle, offset, buffer, {.no_atime = handle->flags.no_atime}, &read);
   for (const auto& [chunk, findings] : read.findings) {
     const Result<std::set<ServerId>> repairing = Report(*handle, chunk, findings);
     if (differences == nullptr) continue;

@@ -49,6 +49,7 @@ Progress FileLockOp::Lock() {
     return Fail(Status(StatusCode::kStaleHandle, "inode " + ToString(lock.inode) + " is gone"));
   }
   if (!table.Contest(lock, id)) return Progress::kWaiting;
+  if (!op.wait() && !table.HoldersHaveAnswered(lock, id, &inquiry_)) return Progress::kWaiting;
   const LockOutcome outcome = table.Set(lock, op.wait(), op.ticket());
   proto::Reply reply;
   switch (outcome) {
@@ -81,6 +82,7 @@ Progress FileLockOp::Test() {
   if (!deps_.file_locks.Settled(lock.inode, session, id)) return Progress::kWaiting;
   // A program that polls must not see a dead client's lock for the whole courtesy period.
   if (!deps_.file_locks.Contest(lock, id)) return Progress::kWaiting;
+  if (!deps_.file_locks.HoldersHaveAnswered(lock, id, &inquiry_)) return Progress::kWaiting;
   proto::Reply reply;
   reply.mutable_lock();
   if (const auto holder = deps_.file_locks.Conflict(lock)) {

@@ -7,6 +7,7 @@
 
 #include "master/requests/request_op.h"
 #include "master/runtime/operation.h"
+#include "master/sessions/holder_questions.h"
 
 namespace cairn::master {
 
@@ -31,6 +32,7 @@ class FileLockOp final : public RequestOp {
   Progress Test();
 
   const Deps& deps_;
+  HolderQuestions::Inquiry inquiry_;
 };
 
 }  // namespace cairn::master

@@ -165,6 +165,15 @@ bool FileLocks::Contest(const Lock& request, OperationId operation) {
   return true;
 }
 
+bool FileLocks::HoldersHaveAnswered(const Lock& request, OperationId operation, HolderQuestions::Inquiry* inquiry) {
+  if (request.type == LockType::kUnlock || !deps_.options.rules.Hold(ServiceRule::kHolderIsAsked)) return true;
+  const std::optional<Lock> held = table_.Conflict(request);
+  if (!held || held->owner.session == request.owner.session) return true;  // its client looks for itself
+  const HolderQuestions::Next next = questions_.Consider(request.inode, held->owner.session, operation, inquiry);
+  if (next == HolderQuestions::Next::kAsk) SendRecall(request.inode, held->owner.session);
+  return next == HolderQuestions::Next::kRefuse;
+}
+
 void FileLocks::ContestForWaiters() {
   for (const auto& waiting : table_.Waiters()) Contest(waiting.request, OperationId{});
 }
@@ -215,6 +224,7 @@ bool FileLocks::Delegate(InodeId inode, SessionId session) {
 
 void FileLocks::Return(SessionId session, const proto::ReturnLocksOp& op) {
   const InodeId inode(op.inode());
+  questions_.OnAnswer(inode, session);
   const auto it = delegations_.find(inode);
   if (it == delegations_.end() || it->second.session != session) return;  // repeated, or over meanwhile
   if (!op.unused()) {
@@ -293,6 +303,7 @@ void FileLocks::Claim(const Session& claimant, const proto::Hello& hello, bool a
 }
 
 void FileLocks::Resumed(SessionId session) {
+  questions_.Forget(session);
   const auto of = delegated_to_.find(session);
   if (of == delegated_to_.end()) return;
   for (InodeId inode : of->second) {
@@ -318,6 +329,7 @@ void FileLocks::SessionEnded(SessionId session) {
   BrokenLocks(deps_.pipeline, session).ForgetAll();
   deps_.contests.Unwatch(session);
   revoked_from_.erase(session);
+  questions_.Forget(session);
   std::vector<LockDecision> decided;
   table_.DropSession(session, &decided);
   Tell(decided);

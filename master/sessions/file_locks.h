@@ -22,6 +22,7 @@
 #include "common/locks/lock_table.h"
 #include "common/status.h"
 #include "master/runtime/inode_queue.h"
+#include "master/sessions/holder_questions.h"
 #include "proto/cairn/admin.pb.h"
 #include "proto/cairn/session.pb.h"
 
@@ -50,7 +51,7 @@ class FileLocks {
     LockContests& contests;
   };
 
-  explicit FileLocks(const Deps& deps) : deps_(deps) {}
+  explicit FileLocks(const Deps& deps) : deps_(deps), questions_(deps.time, deps.scheduler) {}
 
   // True when the table is right for the file as far as `session` is concerned. Otherwise the right to decide
   // is being recalled from another session, and `operation` is woken when it came back.
@@ -59,6 +60,8 @@ class FileLocks {
   bool Contest(const locks::Lock& request, OperationId operation);
   // The same for queued requests, whose blockers may have lapsed since.
   void ContestForWaiters();
+  // For a request that does not wait. True unless the holder of a lock in its way is being asked whether it is closing the file.
+  bool HoldersHaveAnswered(const locks::Lock& request, OperationId operation, HolderQuestions::Inquiry* inquiry);
   locks::LockOutcome Set(const locks::Lock& request, bool wait, uint64_t ticket);
   bool Cancel(SessionId session, uint64_t ticket);
   std::optional<locks::Lock> Conflict(const locks::Lock& request) const { return table_.Conflict(request); }
@@ -108,6 +111,7 @@ class FileLocks {
   void Release(locks::Lock lock);
 
   const Deps deps_;
+  HolderQuestions questions_;
   locks::LockTable table_;
   std::map<InodeId, Delegation> delegations_;
   std::map<SessionId, std::set<InodeId>> delegated_to_;

@@ -12,3 +12,4 @@ cairn_test_family(coherence NAMES absence courtesy handover locks lock_failures 
 add_dependencies(coherence_tests cairn-coherence-worker)
 
 cairn_python_test(coherence_size_test size_test.py TIMEOUT 400 LABELS cluster fuse)
+cairn_pytest(coherence_applications_test test_applications.py TIMEOUT 600 LABELS cluster fuse)

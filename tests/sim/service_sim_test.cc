@@ -156,6 +156,12 @@ TEST_F(ServiceSimulator, DataSetsStayCachedAndCoherent) {
   EXPECT_GT(sums.marks["a snapshot was read without a request"], 0u);
 }
 
+TEST_F(ServiceSimulator, ClientsTakeTurnsAtMappingsStreamsAndLocks) {
+  Sums sums = Run(Focus::kTurns, 20);
+  for (const char* mark : {"a mapped page stayed at an unlock", "an outdated page was refused", "a page outlived its lease"})
+    EXPECT_GT(sums.marks[mark], 0u) << mark;
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

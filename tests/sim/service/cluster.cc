@@ -74,6 +74,7 @@ Mix FitToFocus(Mix mix, const ServiceOptions& options) {
     case Focus::kPowerCuts:
     case Focus::kTimes:
     case Focus::kDataSets:
+    case Focus::kTurns:
       return mix & (kFailover | kQuotas | kCold);
     case Focus::kReadOnlyDisks:
       return mix & ~(kDrains | kRestore | kFailover);
