@@ -11,6 +11,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
+import app_workloads
 import link
 import link_workloads
 import remote_cairn
@@ -27,7 +28,7 @@ def main():
     parser = argparse.ArgumentParser(prog="bench/compare", description="Compares Cairn with other file systems, side by side in one run.")
     parser.add_argument("--systems", help=f"which ones (default: {','.join(systems.ALL)}; with --link {','.join(NETWORKED)})")
     parser.add_argument("--link", type=int, nargs="?", const=500, metavar="MBIT", help="put the client behind a link of so many Mbit/s each way (500; 0: no limit)")
-    parser.add_argument("--only", help=f"with --link: which workloads (default: {','.join(link_workloads.GROUPS)})")
+    parser.add_argument("--only", help=f"apps: real programs, by default on local, moosefs and cairn. With --link: which workloads (default: {','.join(link_workloads.GROUPS)})")
     parser.add_argument("--masters", action="store_true", help="only streams, reads and creates, by default of cephfs, cairn and cairn3 (three masters)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds; the systems take turns in each (default: 3)")
     parser.add_argument("--mib", type=int, default=1024, help="MiB of the streams (default: 1024)")
@@ -41,8 +42,11 @@ def main():
     arguments = parser.parse_args()
     linked = arguments.link is not None
     groups = arguments.only.split(",") if arguments.only else list(link_workloads.GROUPS)
-    if (arguments.only and not linked) or not set(groups) <= set(link_workloads.GROUPS):
-        parser.error(f"--only needs --link, and takes {', '.join(link_workloads.GROUPS)}")
+    apps = groups == ["apps"] and not arguments.masters
+    if not apps and ((arguments.only and not linked) or not set(groups) <= set(link_workloads.GROUPS)):
+        parser.error(f"--only takes apps alone, or with --link {', '.join(link_workloads.GROUPS)}")
+    if apps and not arguments.systems and not arguments.against:
+        arguments.systems = "moosefs,cairn" if linked else "local,moosefs,cairn"
     if (arguments.bin or arguments.cores is not None) and not linked:
         parser.error("--bin and --cores need --link")
     if arguments.cores is not None:
@@ -79,7 +83,7 @@ def main():
         parser.error(f"unknown system {unknown[0]}; there are {', '.join(systems.ALL)}")
     if arguments.rounds < 1 or arguments.mib < 4 or arguments.files < 100:
         parser.error("at least 1 round, 4 MiB and 100 files")
-    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/one-core" if arguments.one_core else "build/link" if linked else "build/co-located"))
+    out = pathlib.Path(arguments.out or systems.REPOSITORY / ("build/apps" if apps else "build/one-core" if arguments.one_core else "build/link" if linked else "build/co-located"))
     if arguments.one_core:
         systems.keep_to_one_core()
 
@@ -106,7 +110,9 @@ def main():
                     system.start()
                     settings[name] = system.settings
                     recorder = workloads.Recorder(system, rows)
-                    if linked:
+                    if apps:
+                        app_workloads.AppWorkloads(system, recorder, inputs).measure()
+                    elif linked:
                         link_workloads.LinkWorkloads(system, wire, recorder, inputs, arguments.mib, arguments.files).measure(groups)
                     elif arguments.masters:
                         workloads.calls(system, recorder, arguments.mib, arguments.files, place / "rows.json", ("stream",))
