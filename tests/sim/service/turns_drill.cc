@@ -5,6 +5,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <tuple>
 #include <vector>
 
 #include "client/impl/client_impl.h"
@@ -77,7 +78,8 @@ class TurnsDrill {
 
   void Run() {
     Here("a mapped file is made", [this](const App& app) { return MakeMappedFile(app); });
-    Here("a file is read while it changes", [this](const App& app) { return ReadBesideWriter(app); });
+    if (!cluster_.Has(kQuotas))  // which may be too small for it
+      Here("a file is read while it changes", [this](const App& app) { return ReadBesideWriter(app); });
     Here("a file is locked in turns", [this](const App& app) { return LockInTurns(app); });
     for (int step = 0; step < 12; ++step) {
       world_.Chance(300) ? UseElsewhere(world_.Chance(500), /*judged=*/true) : (void)ChangeMapped();
@@ -88,6 +90,7 @@ class TurnsDrill {
       mount_.reset();
       return Status::Ok();
     });
+    std::ignore = mount_.release();  // after a failure; only a simulated thread could end it
   }
 
  private:
