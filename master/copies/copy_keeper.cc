@@ -17,7 +17,9 @@ constexpr int64_t kHolderAbsenceInGraces = 20;
 // Commands; at most about 2 GB. A copy that is further behind begins again.
 constexpr uint64_t kLongestJournal = 8'000'000;
 constexpr int64_t kEarlierKeptSeconds = int64_t{24} * 3600;
-constexpr size_t kEarlierKeptPerServer = 3;
+// Per server, of the oldest and of the newest. After several restores in a row, those are the copies of the
+// original, and those whose last changes the latest restores may have lost.
+constexpr int kEarlierKeptAtEachEnd = 2;
 
 uint64_t NewCopyId() { return Uuid::Random().low | 1; }
 
@@ -183,11 +185,13 @@ void CopyKeeper::RemoveOneIfUnneeded(const ServerInfo& server) {
   const int64_t now_seconds = deps_.time.wall() / kNanosPerSecond;
   const bool all_wanted = static_cast<size_t>(table_.history.holders_size()) >= deps_.options.metadata_copies;
   for (const auto& [id, copy] : host.copies) {
-    // After several restores in a row, the oldest copies are those of the original.
-    const auto older = std::ranges::count_if(host.copies, [&copy = copy](const auto& one) {
-      return one.second.kind == CopyKind::kEarlier &&
-             one.second.header.epochs_below() < copy.header.epochs_below();
-    });
+    int older = 0;
+    int newer = 0;
+    for (const auto& [other_id, other] : host.copies) {
+      if (other.kind != CopyKind::kEarlier || !other.complete()) continue;
+      older += other.header.epochs_below() < copy.header.epochs_below() ? 1 : 0;
+      newer += other.header.epochs_below() > copy.header.epochs_below() ? 1 : 0;
+    }
     const int64_t since = std::max(table_.history.began_unix_seconds(), copy.header.unix_seconds());
     const bool recent = restore_report_.active() || now_seconds - since < kEarlierKeptSeconds;
     const CopyFacts facts{
@@ -197,7 +201,7 @@ void CopyKeeper::RemoveOneIfUnneeded(const ServerInfo& server) {
         .superseded = IsSuperseded(host, copy),
         .holders_ready = HoldersReady(),
         .all_wanted = all_wanted || server.mode != proto::SERVER_IN_SERVICE,
-        .keep_earlier = Wanted() && recent && static_cast<size_t>(older) < kEarlierKeptPerServer};
+        .keep_earlier = Wanted() && recent && std::min(older, newer) < kEarlierKeptAtEachEnd};
     if (MayRemoveCopy(facts)) return sender_.Remove(server.id, id);
   }
 }

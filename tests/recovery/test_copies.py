@@ -258,3 +258,16 @@ def test_a_copy_is_surveyed_without_being_unpacked(start):
     survey = surveyed(key_of(cluster))
     assert (survey["condition"], int(survey["log_index"])) == ("INTACT", copy["log_index"])
     assert surveyed(key)["condition"] == "UNREADABLE"
+
+
+def test_many_restores_keep_the_original_and_what_the_last_one_replaced(start):
+    cluster = start(3)
+    replaced = []
+    for _ in range(5):
+        await_copied(cluster, "cs1")
+        lose_master(cluster)
+        replaced.append(Path(shown(cluster, "cs1")["copies"][0]["path"]))
+        restore(cluster, replaced[-1])
+    assert wait_until(lambda: in_state(cluster, "current") == ["cs1", "cs2", "cs3"])
+    assert wait_until(lambda: not all(path.exists() for path in replaced))
+    assert [path.exists() for path in replaced] == [True, True, False, True, True]
