@@ -72,7 +72,7 @@ class AppWorkloads:
                     for number in range(20_000):
                         database.execute("select v from t where rowid = ?", (1 + number % 500,)).fetchall()
 
-                self.row(f"SQLite, {label}: commits", insert, 500, writes=True)
+                self.row(f"SQLite, {label}: commits", insert, 500)
                 self.row(f"SQLite, {label}: cached queries", query, 20_000)
 
     @contextlib.contextmanager
@@ -96,7 +96,7 @@ class AppWorkloads:
 
     def postgresql(self) -> None:
         with self.as_postgres() as call:
-            self.row("PostgreSQL: load", lambda: call("pgbench", "-iq", "-s5"), writes=True)
+            self.row("PostgreSQL: load", lambda: call("pgbench", "-iq", "-s5"))
             self.row("PostgreSQL: pgbench, 4 clients", lambda: call("pgbench", "-c4", "-t500"), 2000)
 
     def image(self) -> None:
