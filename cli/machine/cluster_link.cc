@@ -55,9 +55,8 @@ Status CheckViewForFiles(proto::MachineView& view) {
                : Status(StatusCode::kMalformed, "an id has other characters than letters and digits");
 }
 
-}  // namespace
-
-Result<proto::MachineView> AskCluster(const proto::MachineState& state, proto::MachineRequest request) {
+Result<proto::MachineView> AskMastersAt(const std::vector<std::string>& addresses,
+                                        const proto::MachineState& state, proto::MachineRequest request) {
   request.set_secret(state.secret());
   if (request.has_report() && request.report().problem().empty() &&
       std::ranges::count(state.pending(), std::string(kUnfinishedMark)) != 0)
@@ -68,7 +67,7 @@ Result<proto::MachineView> AskCluster(const proto::MachineState& state, proto::M
   // A pinned connection ignores the certificate's dates, so it also works with a clock that is wrong by
   // years.
   CAIRN_ASSIGN_OR_RETURN(const auto pinned, net::TlsContext::Pinned(state.authority_fingerprint()));
-  const auto answer = identity::AskAnyMaster(AddressesKnownToMachine(state), pinned, question, Interrupted);
+  const auto answer = identity::AskAnyMaster(addresses, pinned, question, Interrupted);
   if (!answer.ok() && Interrupted())
     return Status(StatusCode::kInterrupted, "interrupted; repeat the command to go on");
   CAIRN_RETURN_IF_ERROR(answer.status());
@@ -80,6 +79,17 @@ Result<proto::MachineView> AskCluster(const proto::MachineState& state, proto::M
     return Status(StatusCode::kMalformed,
                   "the answer of master " + answer->address + " is unusable: " + checked.message());
   return view;
+}
+
+}  // namespace
+
+Result<proto::MachineView> AskCluster(const proto::MachineState& state, proto::MachineRequest request) {
+  return AskMastersAt(AddressesKnownToMachine(state), state, std::move(request));
+}
+
+Result<proto::MachineView> AskOwnMaster(const proto::MachineState& state, proto::MachineRequest request) {
+  return AskMastersAt({identity::MachineAddress(state.host(), identity::kMachineMasterPort)}, state,
+                      std::move(request));
 }
 
 bool ClusterIsAway(const Status& status) {

@@ -14,6 +14,8 @@ namespace cairn::cli {
 // Adds the machine's secret. Names and addresses in the answer have been checked, so they can go into files.
 // kUnavailable: no master leads or answers. kNotFound: the cluster does not know this machine.
 Result<proto::MachineView> AskCluster(const proto::MachineState& state, proto::MachineRequest request);
+// The same, but of this machine's master alone.
+Result<proto::MachineView> AskOwnMaster(const proto::MachineState& state, proto::MachineRequest request);
 // Whether asking again may help.
 bool ClusterIsAway(const Status& status);
 // Where the machine keeps its identity of this role.

@@ -72,8 +72,9 @@ Result<FoundDisk> InspectDisk(const std::string& path) {
               : IsOfUnfinishedStore(path, name))
       continue;
     return Status(StatusCode::kNotEmpty,
-                  fmt::format("the disk {} holds other data, such as {}; give an empty directory", path,
-                              QuoteInput(name)));
+                  fmt::format("the disk {} holds other data, such as {}; give a chunkserver's own directory, "
+                              "or for a new disk an empty one",
+                              path, QuoteInput(name)));
   }
   disk.blank = names.empty();
   if (owner) CAIRN_RETURN_IF_ERROR(ReadDiskOwner(*owner, disk));

@@ -8,6 +8,7 @@
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/format.h"
+#include "cli/core/system.h"
 #include "cli/machine/credentials.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
@@ -31,6 +32,7 @@ Result<proto::SecurityResponse> InviteFormerServer(const Context& context, Machi
                                                    const proto::MachineInfo& machine) {
   proto::SecurityRequest request;
   request.mutable_machine()->set_replaces(machine.name());
+  request.add_addresses(MasterOfThisMachine(changes).front());
   auto invited = InviteMachine(context, MasterOfThisMachine(changes), request);
   if (invited.code() != StatusCode::kFailedPrecondition || !HasListedRole(machine, "master")) return invited;
   // It has kept its system, and needs the token only as consent to give up its store.
@@ -100,16 +102,19 @@ Status RemoveFormerOwnersOfDisks(const Context& context, MachineChanges& changes
   return Status::Ok();
 }
 
-bool IsSupersededMaster(const proto::MachineState& state, const proto::MachineView& view) {
+Result<bool> IsSupersededMaster(const proto::MachineState& state, const proto::MachineView& view) {
   const std::string& founding = view.founding().token();
   // Without a founding on record, a replicated log may well be the one that it follows.
-  return !state.report().etcd_endpoints().empty() && state.etcd_founding() != founding &&
-         view.leader() != state.name() && !(view.replicated() && founding.empty());
+  if (view.leader() == state.name() || (view.replicated() && founding.empty())) return false;
+  if (!state.report().etcd_endpoints().empty()) return state.etcd_founding() != founding;
+  // Outside etcd, only a single master has a store.
+  return state.etcd_founding().empty() ? PathExists(std::string(kMasterDirectory) + "/meta") : false;
 }
 
 Status RetireSupersededMaster(MachineChanges& changes) {
   CAIRN_RETURN_IF_ERROR(UndoMasterRole(changes));
   CAIRN_RETURN_IF_ERROR(RetireMasterStore(changes));
+  CAIRN_RETURN_IF_ERROR(changes.RemoveFile(kRecoveryFile).status());
   return changes.Finish(kSupersededMark);
 }
 

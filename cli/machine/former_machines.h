@@ -25,8 +25,8 @@ Result<std::vector<RejoinLine>> InviteFormerServers(const Context& context, Mach
 Status RemoveFormerOwnersOfDisks(const Context& context, MachineChanges& changes,
                                  const proto::MachineView& view);
 
-// Whether this machine's master followed a log that the cluster has given up.
-bool IsSupersededMaster(const proto::MachineState& state, const proto::MachineView& view);
+// Whether this machine's master followed a log, or served a store, that the cluster has given up.
+Result<bool> IsSupersededMaster(const proto::MachineState& state, const proto::MachineView& view);
 // Makes it a master's machine that has yet to get the metadata, and finishes kSupersededMark.
 Status RetireSupersededMaster(MachineChanges& changes);
 

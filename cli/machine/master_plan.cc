@@ -182,9 +182,11 @@ class MasterPlanner {
       if (Coordinates() && !machine->report().votes()) return Finish(*machine);
     }
     if (facts_.master_has_etcd && !HasMember()) return {};
-    return {facts_.master_has_etcd ? kIdle : kBlocked,
-            "the masters use an etcd of which the cluster has no record: manage it by hand, or go back to "
-            "one master"};
+    const std::string trouble =
+        "the masters use an etcd of which the cluster has no record: manage it by hand, or go back to one "
+        "master";
+    return facts_.master_has_etcd ? MasterStep{kIdle, trouble}
+                                  : MasterStep{kBlocked, "the administrator, since " + trouble};
   }
 
   MasterStep Reset() const {

@@ -3,9 +3,11 @@
 // Thread-safety: a value.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
+#include "common/status.h"
 #include "proto/cairn/security.pb.h"
 
 namespace cairn::cli {
@@ -23,6 +25,7 @@ struct MachinePlan {
   std::string mount_point;
   std::string backup_directory;
   proto::MachineRoles roles;
+  std::function<Status()> when_master_serves;  // of a recovery; may be empty
 };
 
 }  // namespace cairn::cli

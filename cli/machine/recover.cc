@@ -70,6 +70,22 @@ Status AdoptRecoveredMaster(const Context& context, MachineChanges& changes, Mac
   return InitMachine(context, changes, plan);
 }
 
+// Another recovery may have run at the same time, or former masters may have booted. If both sides see each
+// other here, both stop.
+Status YieldToRivalLeader(MachineChanges& changes, const MachinePlan& plan, const std::string& key) {
+  CAIRN_ASSIGN_OR_RETURN(const RecoveryFacts facts,
+                         GatherRecoveryFacts(changes, plan, {.key = key, .resumed = true}));
+  const auto rival = std::ranges::find(facts.masters, OtherMaster::kServing, &OtherMaster::state);
+  if (rival == facts.masters.end()) return Status::Ok();
+  CAIRN_RETURN_IF_ERROR(changes.Disable(kMasterService));
+  return {StatusCode::kFailedPrecondition,
+          "the master at " + rival->host +
+              " serves too, so this machine's was stopped again. Recover on one machine only. "
+              "To go on here, run `systemctl disable --now cairn-master` there, and repeat this command; to "
+              "go on there, "
+              "run here the line that the recovery prints there"};
+}
+
 }  // namespace
 
 Result<Recovery> RecoverCluster(Context& context, MachineChanges& changes, MachinePlan plan,
@@ -102,7 +118,9 @@ Result<Recovery> RecoverCluster(Context& context, MachineChanges& changes, Machi
     CAIRN_RETURN_IF_ERROR(
         PutStoreInPlace(changes, decided.method, source, key, [&] { return NoteRecovery(recovery, flags); }));
   }
-  CAIRN_RETURN_IF_ERROR(AdoptRecoveredMaster(context, changes, plan));
+  MachinePlan adoption = plan;
+  adoption.when_master_serves = [&] { return YieldToRivalLeader(changes, plan, key); };
+  CAIRN_RETURN_IF_ERROR(AdoptRecoveredMaster(context, changes, adoption));
   return recovery;
 }
 

@@ -133,6 +133,7 @@ class MachineSetUp {
       CAIRN_RETURN_IF_ERROR(StartFirstMaster());
       if (changes_.dry_run()) return EnrolAndStart();
       CAIRN_RETURN_IF_ERROR(AwaitFirstMaster());
+      if (plan_.when_master_serves) CAIRN_RETURN_IF_ERROR(plan_.when_master_serves());
       checks_.OfDiskOwners(token_.cluster_id());
     }
     if (checks_.Note(WakeOwnMaster(FindStanding())) && repeated && standing_ != Standing::kMember)
@@ -426,8 +427,10 @@ class MachineSetUp {
       state_.add_pending(kJoinMark);
       if (plan_.roles.master() && !plan_.init) state_.add_pending(kOldMasterMark);
     }
-    if (!plan_.init && TokenAllows(proto::ROLE_MASTER) && IsSupersededMaster(state_, view_) &&
-        !changes_.Pending(kSupersededMark)) {
+    CAIRN_ASSIGN_OR_RETURN(const bool superseded, !plan_.init && TokenAllows(proto::ROLE_MASTER)
+                                                      ? IsSupersededMaster(state_, view_)
+                                                      : false);
+    if (superseded && !changes_.Pending(kSupersededMark)) {
       state_.add_pending(kJoinMark);
       state_.add_pending(kSupersededMark);
     }

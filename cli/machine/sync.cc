@@ -17,10 +17,19 @@
 namespace cairn::cli {
 namespace {
 
+Result<bool> RunsSingleMaster(MachineChanges& changes) {
+  const proto::MachineState& state = changes.state();
+  if (!state.roles().master() || state.report().votes() || !state.etcd_founding().empty()) return false;
+  CAIRN_ASSIGN_OR_RETURN(const auto etcd, changes.Configured(kMasterConf, "etcd"));
+  return etcd ? false : UnitIsEnabled(kMasterService);
+}
+
 Result<proto::MachineView> ReportToCluster(MachineChanges& changes) {
   proto::MachineRequest request;
   if (!changes.dry_run()) *request.mutable_report() = changes.state().report();
-  auto view = AskCluster(changes.state(), request);
+  // After a recovery, former masters that boot can lead on their old metadata, and would take this one back.
+  CAIRN_ASSIGN_OR_RETURN(const bool single, RunsSingleMaster(changes));
+  auto view = single ? AskOwnMaster(changes.state(), request) : AskCluster(changes.state(), request);
   if (view.code() != StatusCode::kNotFound && view.code() != StatusCode::kWrongCluster) return view;
   return Status(view.code(),
                 "the cluster does not know this machine, as after a restore or a new authority; run `cairn "

@@ -86,7 +86,8 @@ class RecoveryPlanner {
     Refuse(
         fmt::format("the master of {} still serves, so there is nothing to recover; `cairn machine invite "
                     "--replace NAME` "
-                    "brings a lost machine back. To go back to older metadata, first stop all masters",
+                    "brings a lost machine back. To go back to older metadata, first run `systemctl disable "
+                    "--now cairn-master` on all masters",
                     fmt::join(leaders, " and ")));
   }
 
@@ -160,15 +161,16 @@ class RecoveryPlanner {
              (!each.store || each.store->condition() == Surveyed::UNREADABLE);
     });
     const auto all = MastersThat([](const OtherMaster&) { return true; });
+    if (!given_ && !unknown.empty()) {
+      Refuse(
+          fmt::format("the store of {} could not be compared, and may be newer; run this command there first",
+                      fmt::join(unknown, " and ")));
+    }
     Refuse(
         fmt::format("the master still runs on {}{}; run `systemctl disable --now cairn-master` there, and "
                     "repeat this command with --stopped {}",
                     fmt::join(running, " and "), given_ || !unknown.empty() ? "" : ", with no newer metadata",
                     fmt::join(all, ",")));
-    if (given_ || unknown.empty()) return;
-    Refuse(
-        fmt::format("the store of {} could not be compared, and may be newer; run this command there first",
-                    fmt::join(unknown, " and ")));
   }
 
   void RefuseUnnamedSilence() {

@@ -103,6 +103,9 @@ void JudgeMasterGroup(proto::MasterGroupStatus* group) {
   if (!group->etcd().quorum()) {
     group->add_reasons(
         WithCause("master " + group->answered_by() + " cannot serve", group->etcd().problem()));
+    group->add_warnings(
+        "if etcd or most masters are gone for good, run `cairn machine recover` "
+        "(docs/operations/backups.md)");
   } else if (group->leader().empty()) {
     group->add_reasons(WithCause("there is no leader", group->no_leader_reason()));
   } else if (std::none_of(group->masters().begin(), group->masters().end(),

@@ -185,11 +185,11 @@ Status MachineEnrolment::CheckUnique(const Plan& plan) const {
   for (const auto& [id, other] : deps_.machines.all()) {
     const std::string what = MachineClash(plan.machine, other);
     if (what.empty() || plan.replaced.contains(id)) continue;
-    return {
-        StatusCode::kAlreadyExists,
-        fmt::format("machine {0} ({1}) has this {2} already: give another --{2}, or take its place with a "
-                    "token from `cairn machine invite --replace {0}`",
-                    other.name(), other.host(), what)};
+    return {StatusCode::kAlreadyExists,
+            fmt::format(
+                "machine {0} ({1}) has this {2} already: give another --{2}, or take its place with the "
+                "line that a recovery printed for {0}, or a token from `cairn machine invite --replace {0}`",
+                other.name(), other.host(), what)};
   }
   return Status::Ok();
 }

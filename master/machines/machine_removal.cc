@@ -71,7 +71,8 @@ void MachineRemoval::AddAdvice(const proto::MachineRecord& machine, MachineWarni
   }
   if (machine.roles().master()) {
     warnings->Add("the system disk of " + machine.name() +
-                  " holds the cluster key: erase it before it leaves your hands, or see `cairn-master "
+                  " holds the cluster key: if that disk is out of use, erase it before it leaves your hands, "
+                  "or see `cairn-master "
                   "--new-authority`");
   }
 }

@@ -106,7 +106,8 @@ void HistoryGate::Examine(const proto::Register& request, int64_t now_ns) {
     conflict_ = fmt::format(
         "the metadata in this master and in etcd is out of date: {} has seen metadata of {} (log index {}) "
         "that "
-        "it does not contain. Nothing is served or erased. Stop all masters, find the newest store with "
+        "it does not contain. Nothing is served or erased. Run `cairn machine recover`. By hand: stop all "
+        "masters, find the newest store with "
         "`cairn-master --data DIR --show-position`, and run `cairn-master --data DIR --etcd ... "
         "--recover-etcd` on it",
         witness, MarkTime(mark), mark.log_index());
