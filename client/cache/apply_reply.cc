@@ -195,11 +195,14 @@ LeaseCache::Named* LeaseCache::StoreNameLocked(uint64_t parent, const std::strin
   if (node == nullptr) return nullptr;
   if (!node->directory) {
     node->directory = std::make_unique<Directory>();
-    if (const DirectoryScan* scan = interrupted_scans_.Peek(InodeId(parent))) node->directory->scan = *scan;
     const auto contended = contended_until_ns_.find(InodeId(parent));
     if (contended != contended_until_ns_.end()) {
       node->directory->quiet_from_ns = contended->second;
-      if (contended->second <= clock_->NowNanos()) contended_until_ns_.erase(contended);
+      if (contended->second <= clock_->NowNanos()) {
+        contended_until_ns_.erase(contended);
+      } else if (const DirectoryScan* scan = interrupted_scans_.Peek(InodeId(parent))) {
+        node->directory->scan = *scan;
+      }
     }
   }
   const auto [it, fresh] = node->directory->names.try_emplace(name);
