@@ -1,6 +1,7 @@
 """What the copies of the metadata on the data disks cost, and how a restore from one grows with its files."""
 
 import argparse
+import contextlib
 import json
 import os
 import random
@@ -25,25 +26,26 @@ def rate(count: int, work: Callable[[int], object]) -> float:
     return count / (time.monotonic() - began)
 
 
-def serial_rates(folder: Path, count: int) -> dict[str, float]:
-    folder.mkdir()
-    return {"creates": rate(count, lambda n: (folder / f"a{n}").write_bytes(b"x" * 4096)),
-            "renames": rate(count, lambda n: (folder / f"a{n}").rename(folder / f"b{n}")),
-            "deletes": rate(count, lambda n: (folder / f"b{n}").unlink())}
+STEPS: dict[str, Callable[[Path], object]] = {
+    "creates": lambda path: path.write_bytes(b"x" * 4096),
+    "renames": lambda path: path.rename(f"{path}r"),
+    "deletes": lambda path: os.unlink(f"{path}r")}
 
 
 def compare_rates(work: Path, binaries: Path, masters: int, rounds: int, count: int) -> None:
-    ratios: dict[str, list[float]] = {}
-    for turn in range(rounds):
-        rates = {}
-        for copies in (3, 0) if turn % 2 else (0, 3):
-            cluster = Cluster(work / "cluster", binaries)
-            with cluster.running("--mount", work / "mount", f"--masters={masters}",
-                                 f"--master-flag=--metadata-copies={copies}"):
-                rates[copies] = serial_rates(work / "mount/files", count)
-            shutil.rmtree(cluster.directory)
-        for name, on in rates[3].items():
-            ratios.setdefault(name, []).append(on / rates[0][name])
+    """Both clusters run throughout and take short turns, because the machine's speed drifts."""
+    ratios: dict[str, list[float]] = {name: [] for name in STEPS}
+    tops = {copies: work / f"mount-{masters}-{copies}" for copies in (3, 0)}
+    with contextlib.ExitStack() as stack:
+        for copies, top in tops.items():
+            stack.enter_context(Cluster(work / f"cluster-{masters}-{copies}", binaries).running(
+                "--mount", top, f"--masters={masters}", f"--master-flag=--metadata-copies={copies}"))
+        for turn in range(rounds):
+            for name, step in STEPS.items():
+                rates = {copies: rate(count, lambda n: step(tops[copies] / f"{turn}-{n}"))
+                         for copies in ((3, 0) if turn % 2 else (0, 3))}
+                ratios[name].append(rates[3] / rates[0])
+                time.sleep(0.3 if name == "renames" else 2.5)  # for the seals and erasures
     for name, each in ratios.items():
         print(f"{name}, {masters} master(s), copies on against off: {statistics.median(each):.2f} "
               f"({min(each):.2f} to {max(each):.2f})")
@@ -130,8 +132,8 @@ def main() -> None:
     parser.add_argument("--only", choices=["rates", "size"])
     parser.add_argument("--files", type=int, default=1_000_000, help="for size; a multiple of 10,000")
     parser.add_argument("--seconds", type=int, default=120, help="of changes, from which an hour is computed")
-    parser.add_argument("--count", type=int, default=10_000, help="files of one round of rates")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--count", type=int, default=1000, help="files of one round of rates")
+    parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--bin", type=Path, help="these programs; builds nothing")
     flags = parser.parse_args()
     if flags.files <= 0 or flags.files % (10 * FILES_PER_DIRECTORY) != 0:
