@@ -144,7 +144,9 @@ class CourtesyTest : public ::testing::Test {
     a_.hello.clear_delegated_locks();
   }
   StatusCode LockAndUnlockAtB(uint64_t inode, proto::LockType type, uint64_t byte) {
-    const StatusCode code = CodeOf(b_->Call(LockRequest(inode, type, byte)));
+    const uint64_t asked = b_->Send(LockRequest(inode, type, byte));
+    if (!b_->HasReply(asked)) h_.Advance(200);  // for so long the master waits for a word of the lock's holder
+    const StatusCode code = CodeOf(b_->Wait(asked));
     b_->Call(LockRequest(inode, proto::LOCK_UNLOCK, byte));
     return code;
   }

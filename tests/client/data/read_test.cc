@@ -92,7 +92,8 @@ TEST(FileDataRead, RandomSeeksWithStretchesOfSequentialReadsAreCorrect) {
     }
   }
   EXPECT_LE(cluster.clean().used_bytes(), 16 * kMiB);
-  file->Detach();
+  file->Detach();  // which keeps it for the next read lease
+  file.reset();
   EXPECT_EQ(cluster.clean().used_bytes(), 0u);
 }
 
