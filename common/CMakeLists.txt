@@ -14,7 +14,7 @@ cairn_library(cairn_rocksdb_env SOURCES rocksdb_env.cc DEPS cairn_daemon)
 target_link_libraries(cairn_rocksdb_env PRIVATE cairn_rocksdb)
 
 # Copies of the metadata on a disk, for the chunkserver that keeps them and the master that restores one.
-cairn_library(cairn_copy_files SOURCES copy_files.cc DEPS cairn_daemon cairn_net)
+cairn_library(cairn_copy_files SOURCES copies/copy_files.cc DEPS cairn_daemon cairn_net)
 
 # Names in JSON and in protobuf messages.
 cairn_library(cairn_json_names SOURCES json_names.cc DEPS cairn_common nlohmann_json::nlohmann_json OpenSSL::Crypto)

@@ -105,7 +105,7 @@ cairn_library(cairn_master
     service/admin_router.cc service/admin_tokens.cc service/group_view.cc
     service/leader_forwarder.cc service/master_service.cc service/open_calls.cc service/peer_channel.cc
     service/authority.cc service/handshake_pool.cc service/host_watch.cc service/join_service.cc service/local_issuer.cc
-    service/reception.cc service/seed_download.cc service/successor.cc service/machine_calls.cc recovery/store_survey.cc
+    service/reception.cc service/seed_download.cc service/successor.cc service/machine_calls.cc service/store_survey.cc
   DEPS cairn_discovery cairn_master_serving)
 cairn_cold_code(cairn_master)
 target_link_libraries(cairn_master_serving INTERFACE cairn_master)  # they differ only in optimization

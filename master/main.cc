@@ -29,7 +29,7 @@
 #include "common/wrong_owner.h"
 #include "master/access/cluster_key.h"
 #include "master/etcd/etcd_client.h"
-#include "master/recovery/store_survey.h"
+#include "master/service/store_survey.h"
 #include "master/replication/admission.h"
 #include "master/restore.h"
 #include "master/seed/cluster_marks.h"
@@ -39,7 +39,7 @@
 #include "master/service/master_server.h"
 #include "master/store/rocksdb_store.h"
 #include "common/net/tls_context.h"
-#include "master/seed/stored_copies.h"
+#include "master/copies/stored_copies.h"
 #include "master/tails/tail_file.h"
 
 namespace {

@@ -17,7 +17,7 @@
 #include "master/recovery/lineage.h"
 #include "master/recovery/restore_report.h"
 #include "master/replication/log_position.h"
-#include "master/seed/stored_copies.h"
+#include "master/copies/stored_copies.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/adoption.h"
 #include "master/state/feed/feed_log.h"

@@ -1,5 +1,5 @@
-// Keeps copies of the metadata for the master (common/copy_files.h), each on one disk. Every listing also
-// reads on through their checksums, so that a copy that has rotted is replaced before anybody needs it.
+// Keeps copies of the metadata for the master (common/copies/copy_files.h), each on one disk. Every listing
+// also reads on through their checksums, so that a copy that has rotted is replaced before anybody needs it.
 //
 // Thread-safety: any thread. A command waits only for the disks that it uses, and not for one known to hang.
 #pragma once
@@ -12,7 +12,7 @@
 
 #include "chunkserver/disks/disk_table.h"
 #include "common/clock.h"
-#include "common/copy_files.h"
+#include "common/copies/copy_files.h"
 #include "common/mutex.h"
 #include "proto/cairn/cluster.pb.h"
 

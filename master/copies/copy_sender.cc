@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/copy_files.h"
+#include "common/copies/copy_files.h"
 #include "common/escape.h"
 #include "common/log.h"
 #include "master/access/access_state.h"

@@ -8,7 +8,7 @@
 #include <map>
 #include <random>
 
-#include "common/copy_files.h"
+#include "common/copies/copy_files.h"
 #include "master/access/seal.h"
 #include "master/copies/change_journal.h"
 #include "master/copies/copy_plan.h"

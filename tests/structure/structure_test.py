@@ -36,7 +36,7 @@ TEXT_DECISION = re.compile(
     r"(?:message|what)\(\)\)?\.(?:r?find|starts_with|ends_with)\(|message\(\) ==|find\(std::strerror")
 MAY_DECIDE_BY_TEXT = {
     "common/status.cc",  # not to repeat a path
-    "master/recovery/store_survey.cc",  # only shortens a message
+    "master/service/store_survey.cc",  # only shortens a message
     "common/daemon_flags.cc",  # CLI11 names the option only there
 }
 # Names from the code that users do not know. docs/glossary.md gives the words to use instead.

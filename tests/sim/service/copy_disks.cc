@@ -4,7 +4,7 @@
 
 #include <tuple>
 
-#include "common/copy_files.h"
+#include "common/copies/copy_files.h"
 #include "common/escape.h"
 #include "master/copies/change_journal.h"
 #include "master/copies/copy_restore.h"

@@ -1,4 +1,4 @@
-#include "master/seed/stored_copies.h"
+#include "master/copies/stored_copies.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/copy_files.h"
+#include "common/copies/copy_files.h"
 #include "common/status.h"
 #include "master/runtime/options.h"
 #include "master/store/meta_store.h"

@@ -1,4 +1,4 @@
-#include "common/copy_files.h"
+#include "common/copies/copy_files.h"
 
 #include <endian.h>
 #include <fcntl.h>

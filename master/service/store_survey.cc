@@ -1,4 +1,4 @@
-#include "master/recovery/store_survey.h"
+#include "master/service/store_survey.h"
 
 #include <sys/stat.h>
 
@@ -13,6 +13,7 @@
 #include "master/access/access_records.h"
 #include "master/access/cluster_key.h"
 #include "master/access/seal.h"
+#include "master/copies/stored_copies.h"
 #include "master/etcd/etcd_client.h"
 #include "master/log/local_log.h"
 #include "master/recovery/lineage.h"
@@ -21,7 +22,6 @@
 #include "master/replication/log_client.h"
 #include "master/replication/log_position.h"
 #include "master/replication/witness.h"
-#include "master/seed/stored_copies.h"
 #include "master/service/master_server.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/lost_disks.h"
