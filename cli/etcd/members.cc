@@ -68,6 +68,11 @@ Result<EtcdPeer> HealthyEtcdPeer(const EtcdMembership& members, uint64_t except)
   return Status(StatusCode::kUnavailable, "no other etcd member answers");
 }
 
+Status PeerUrlTaken(const EtcdPeer& other) {
+  return {StatusCode::kAlreadyExists, fmt::format("etcd's member {} still has the address {}; move it first",
+                                                  other.name, other.peer_url)};
+}
+
 }  // namespace
 
 const EtcdPeer* FindEtcdPeer(const EtcdMembership& members, const std::string& peer_url) {
@@ -174,6 +179,13 @@ Status Etcdctl::Add(const EtcdMembership& members, const EtcdPeer& added) const 
       .status();
 }
 
+Status Etcdctl::CheckPeerUrlIsFree(const std::string& client_url, const std::string& name,
+                                   const std::string& peer_url) const {
+  const auto members = ListAt(client_url, "");
+  const EtcdPeer* other = members.ok() ? FindEtcdPeer(*members, peer_url) : nullptr;
+  return other == nullptr || other->name == name ? Status::Ok() : PeerUrlTaken(*other);
+}
+
 Status Etcdctl::SetPeerUrl(const std::vector<std::string>& client_urls, const std::string& name,
                            const std::string& peer_url) const {
   std::string last = "no member is known";
@@ -188,10 +200,7 @@ Status Etcdctl::SetPeerUrl(const std::vector<std::string>& client_urls, const st
     if (own == members->end())
       return {StatusCode::kNotFound, fmt::format("etcd at {} has no member {}", url, name)};
     if (own->peer_url == peer_url) return Status::Ok();
-    if (const EtcdPeer* other = FindEtcdPeer(*members, peer_url)) {
-      return {StatusCode::kAlreadyExists,
-              fmt::format("etcd's member {} still has the address {}; move it first", other->name, peer_url)};
-    }
+    if (const EtcdPeer* other = FindEtcdPeer(*members, peer_url)) return PeerUrlTaken(*other);
     const auto updated =
         Run(url, {"member", "update", fmt::format("{:x}", own->id), "--peer-urls=" + peer_url});
     return updated.ok() ? Status::Ok() : Status(StatusCode::kUnavailable, updated.status().message());

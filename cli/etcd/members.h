@@ -43,6 +43,9 @@ class Etcdctl {
   Status Promote(const EtcdMembership& members, uint64_t id) const;
   // If the member is etcd's leader, it hands over first.
   Status Remove(const EtcdMembership& members, uint64_t id) const;
+  // kAlreadyExists if the member at `client_url` knows of another one than `name` at `peer_url`.
+  Status CheckPeerUrlIsFree(const std::string& client_url, const std::string& name,
+                            const std::string& peer_url) const;
   // Through the first of `client_urls` that has a quorum. kUnavailable if asking again may help.
   Status SetPeerUrl(const std::vector<std::string>& client_urls, const std::string& name,
                     const std::string& peer_url) const;

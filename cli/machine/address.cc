@@ -119,11 +119,20 @@ class MachineMover {
         needed ? AskCluster(Seeker(), request) : AskClusterPatiently(changes_, Seeker(), request, patience);
     if (view.ok()) view_ = *view;
     if (!ClusterIsAway(view.status())) return view.status();
-    if (needed) return Status::Ok();
+    if (needed) return has_member_ ? CheckWithOwnMember() : Status::Ok();
     return {view.code(),
             view.status().message() +
                 "; if the masters have moved, run `cairn machine move` on them first, and give all "
                 "their new addresses with --master"};
+  }
+
+  // A machine that has taken the leader's address cannot ask the leader.
+  Status CheckWithOwnMember() const {
+    CAIRN_ASSIGN_OR_RETURN(const auto name, changes_.Configured("etcd.conf", "ETCD_NAME"));
+    if (!name) return Status::Ok();
+    return Etcdctl(EtcdFlags("--", MachineEtcdFiles().ForClient()))
+        .CheckPeerUrlIsFree(EtcdUrlAt("127.0.0.1", identity::kMachineEtcdPort), *name,
+                            EtcdUrlAt(host_, identity::kMachineEtcdPeerPort));
   }
 
   // A leader may still answer, with the old addresses, for a moment after all have changed.

@@ -49,6 +49,9 @@ Result<HeldIdentity::Ptr> HeldIdentity::Renewed(const proto::JoinReply& reply) c
   Identity next = identity;
   next.own.certificate = reply.certificate();
   CAIRN_ASSIGN_OR_RETURN(next.facts, security::ReadCertificate(reply.certificate()));
+  // `cairn join` or `cairn machine move` may have stored newer addresses since this was loaded.
+  if (const auto stored = LoadIdentity(identity.directory); stored.ok() && !stored->masters.empty())
+    next.masters = stored->masters;
   if (!reply.masters().empty() && !next.masters.empty())
     next.masters.resize(1);  // the one that was joined at
   AddMasters({reply.masters().begin(), reply.masters().end()}, &next.masters);

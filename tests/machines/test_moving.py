@@ -47,7 +47,7 @@ def test_a_wrong_address_changes_nothing(story):
     require_refusal(m1, f"{MOVE} --address 127.0.0.1", "cannot reach")
     require_refusal(m1, f"{MOVE} --address 'a b'", "a b")
     m1.run(f"ip link add spare up type bridge; ip address add {m2.port.address}/32 dev spare")
-    require_refusal(m1, f"{MOVE} --address {m2.port.address} --master {m3.port.host}", "m2 has the address")
+    require_refusal(m1, f"{MOVE} --address {m2.port.address} --master {m3.port.host}", "m2.* has the address")
     m1.run("ip link delete spare")
     assert footprint(m1, "/etc/cairn/*.conf /etc/cairn/machine.json") == before
     await_settled(m1, m2, m3)
@@ -112,7 +112,10 @@ def test_a_single_master_moves_and_a_mount_that_joined_by_hand_follows(fleet):
     c1.run(move_to(m1))
     c1.wait("diff -r /root/files /mnt/cairn/files")
     require_refusal(c2, move_to(m1), "cairn join")
+    certificate = "/etc/cairn/identities/*/certificate.pem"
+    c2.run(f"cp {certificate} /root/before.pem")
     followed = join()
     assert followed.returncode == 0 and "token was not used" in followed.stderr
     c2.wait("cat /mnt/cairn/files/* | wc -l | grep -x 200000")
+    c2.wait(f"! cmp -s {certificate} /root/before.pem")  # the mount's renewal must keep the new address
     assert "valid identity" in join().stderr
