@@ -37,12 +37,13 @@ def work(top: Path, files: int, cpu: Callable[[], float]) -> dict[str, float]:
     return found | {"CPU per unlink, µs": (cpu() - before) / files * 1e6}
 
 
-def measure(cluster: Cluster, case: str, files: int) -> dict[str, float]:
+def measure(cluster: Cluster, case: str, files: int, mount_flags: list[str]) -> dict[str, float]:
     def cpu() -> float:
         return sum(cpu_seconds(cluster.pid(file.stem)) for file in cluster.directory.glob("run/*.pid")
                    if file.name.startswith(("master", "etcd")))
 
-    with cluster.running("--mount", cluster.scratch / "m", *["--masters=3"] * (case != "one"), force=True):
+    options = [f"--mount-flag={flag}" for flag in mount_flags] + ["--masters=3"] * (case != "one")
+    with cluster.running("--mount", cluster.scratch / "m", *options, force=True):
         if case in ("dead", "slow"):
             standby = cluster.standbys(1)[0]
             cluster.kill(standby)
@@ -67,6 +68,7 @@ def main() -> None:
     parser.add_argument("cases", nargs="+", choices=("three", "dead", "slow", "one"))
     parser.add_argument("--files", type=int, default=2000, help="ten times as many with one master")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--mount-flag", action="append", default=[], help="as for cairn up, in both builds")
     parser.add_argument("--bin", type=Path, help="the programs; if given, nothing is built")
     arguments = parser.parse_args()
     binaries = bench.begin(arguments.bin, "slow_sync")
@@ -74,7 +76,8 @@ def main() -> None:
         runs = []
         for programs in [binaries, arguments.against] * arguments.rounds:
             with scratch_directory("/var/tmp") as folder:
-                runs.append(measure(Cluster(folder / "c", programs.resolve()), case, arguments.files))
+                cluster = Cluster(folder / "c", programs.resolve())
+                runs.append(measure(cluster, case, arguments.files, arguments.mount_flag))
         for name in runs[0]:
             own, other = (statistics.median(each[name] for each in runs[turn::2]) for turn in (0, 1))
             print(f"{case:<6}{name:<20}{own:>8.0f} against {other:>6.0f}  {own / other:.2f}", flush=True)

@@ -358,7 +358,7 @@ void LockClient::OnReturn(InodeId inode) {
   if (!IsClosing(inode)) return ReturnUnused(inode);
   if (unanswered_.try_emplace(inode, Unanswered{steady_clock::now()}).first->second.count++ != 0) return;
   run_later_(kLongestClose.count() + 1, [this, inode] {
-    std::lock_guard lock(mu_);
+    std::lock_guard later(mu_);
     AnswerHeldBack(inode);
   });
 }

@@ -13,3 +13,4 @@ add_dependencies(coherence_tests cairn-coherence-worker)
 
 cairn_python_test(coherence_size_test size_test.py TIMEOUT 400 LABELS cluster fuse)
 cairn_pytest(coherence_applications_test test_applications.py TIMEOUT 600 LABELS cluster fuse)
+cairn_pytest(coherence_sqlite_kills_test test_sqlite_kills.py TIMEOUT 600 LABELS cluster fuse)

@@ -203,9 +203,12 @@ def many(cluster):
 @pytest.mark.parametrize("creates", [False, True])
 @pytest.mark.parametrize("command", ["du -a", "tar -cvf /dev/zero", "ls -l"])
 def test_a_walk_asks_for_many_files_at_once(cluster, other, many, command, creates):
+    left = list(range(3 * creates))  # each may cost some dozens of requests, however slow the walk is
+
     def create():
         time.sleep(0.05)
-        if creates:
+        if left and count(other, "leases") > FILES * (3 - len(left)) // 4 + 300:
+            left.pop()
             (cluster.top / many / f"new-{time.monotonic_ns()}").touch()
 
     def walk():
