@@ -268,6 +268,7 @@ void OpenDisk(const Flags& flags, LoadProgress* progress, Disk* disk) {
   const Status mounted = flags.mounts.Check(disk->path);
   Result<std::unique_ptr<ChunkStore>> store = mounted.ok() ? ChunkStore::Open(options) : mounted;
   disk->file_system_id = FileSystemId(disk->path);
+  disk->dedicated = store.ok() && HasFileSystemToItself(disk->path);
   disk->open_error = store.status();
   if (const std::string why = IsPermissionError(store.status()) ? ExplainWrongOwner(disk->path) : ""; !why.empty())
     disk->open_error = {StatusCode::kNotPermitted, store.status().message() + ". " + why};

@@ -172,6 +172,7 @@ class ChunkServer::Impl {
   void StartControl() {
     ControlStreamOptions control = options_.control;
     if (disks_->count() > 1) control.balancer = &work_->balancer();
+    control.drainer = &work_->drainer();
     control.data_address = address_;
     auto stream = std::make_shared<ControlStream>(
         disks_.get(), identity_.get(), executor_.get(), clock_, std::move(control),

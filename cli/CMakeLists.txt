@@ -31,7 +31,7 @@ cairn_library(cairn_cli
           files/overlapped_calls.cc files/remove.cc files/space.cc files/walk.cc mirror/mirror_pass.cc mirror/mirror_verify.cc
           mirror/tree_comparison.cc records/line_batches.cc records/queue_commands.cc records/record_commands.cc snapshots/stream_file.cc
           snapshots/tree_cloner.cc transactions/script.cc transactions/transaction_commands.cc
-          admin/chunk_commands.cc admin/console_command.cc admin/disk_commands.cc admin/event_commands.cc
+          admin/chunk_commands.cc admin/console_command.cc admin/disk_commands.cc admin/pace_options.cc admin/event_commands.cc
           admin/evict_command.cc admin/fsck_command.cc admin/group_commands.cc admin/insight_commands.cc
           admin/join_commands.cc admin/last_removal.cc admin/lock_commands.cc admin/loss_commands.cc
           admin/master_commands.cc admin/measured_failures.cc admin/metadata_commands.cc admin/policy_commands.cc

@@ -26,6 +26,7 @@ enum class Feature : uint64_t {
   kQuotaCredit = 1 << 17,        // a client asks for credit before it writes below a quota
   kDiskPlacement = 1 << 18,      // a chunkserver follows classes, balances its disks and remembers restores
   kLeanCopies = 1 << 19,         // a chunkserver gives digests of blocks, and encodes another's replica
+  kDrainPace = 1 << 20,          // a chunkserver keeps to the rate and window of a disk's drain
   kSnapshotLeases = 1 << 24,     // the lease on a snapshot's root covers everything in it
 };
 
@@ -42,7 +43,8 @@ class Features {
         static_cast<uint64_t>(Feature::kQuotaCredit) | static_cast<uint64_t>(Feature::kMasterDirectory) |
         static_cast<uint64_t>(Feature::kReplicaDigests) | static_cast<uint64_t>(Feature::kSnapshots) |
         static_cast<uint64_t>(Feature::kCompression) | static_cast<uint64_t>(Feature::kDiskPlacement) |
-        static_cast<uint64_t>(Feature::kLeanCopies) | static_cast<uint64_t>(Feature::kSnapshotLeases));
+        static_cast<uint64_t>(Feature::kLeanCopies) | static_cast<uint64_t>(Feature::kSnapshotLeases) |
+        static_cast<uint64_t>(Feature::kDrainPace));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }

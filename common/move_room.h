@@ -6,9 +6,13 @@
 
 namespace cairn {
 
+constexpr uint64_t KeptForWrites(uint64_t total_bytes) {
+  return std::min<uint64_t>(total_bytes / 50, 1ULL << 30);
+}
+
 // A disk takes new chunks down to a quarter above its reserve. Moves stop earlier, so that writes go on.
 constexpr uint64_t RoomForMoves(uint64_t free_bytes, uint64_t reserve_bytes, uint64_t total_bytes) {
-  const uint64_t kept = reserve_bytes + reserve_bytes / 4 + std::min<uint64_t>(total_bytes / 50, 1ULL << 30);
+  const uint64_t kept = reserve_bytes + reserve_bytes / 4 + KeptForWrites(total_bytes);
   return free_bytes - std::min(free_bytes, kept);
 }
 

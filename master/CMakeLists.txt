@@ -13,6 +13,7 @@ cairn_library(cairn_master_cores
     sessions/lease_table.cc sessions/session_registry.cc
     chunks/chunk_history.cc
     repair/chunk_policy.cc repair/repair_planner.cc repair/spare_planner.cc repair/stripe_planner.cc servers/cold_placement.cc
+    repair/copy_verdict.cc repair/move_governor.cc servers/class_pressure.cc
     rebalance/rebalance_planner.cc rebalance/rebalance_scope.cc
     health/policy_census.cc health/master_findings.cc
   DEPS cairn_common cairn_proto cairn_master_state)
@@ -75,7 +76,8 @@ target_sources(cairn_master_core PRIVATE servers/capability_keys.cc sessions/cap
 target_sources(cairn_master_core PRIVATE
   feed/feed_cursor.cc feed/feed_op.cc feed/feed_service.cc feed/feed_view.cc feed/manage_feed_op.cc feed/watch_ops.cc)
 target_sources(cairn_master_core PRIVATE repair/power_cut_watch.cc requests/rollbacks_op.cc admin/admin_rollbacks.cc)
-target_sources(cairn_master_core PRIVATE health/token_findings.cc)
+target_sources(cairn_master_core PRIVATE health/token_findings.cc health/capacity_history.cc)
+target_sources(cairn_master_core PRIVATE gc/early_purge.cc rebalance/readmissions.cc)
 target_sources(cairn_master_core PRIVATE admin/impact_count.cc rebalance/balance_loop.cc rebalance/goal_survey.cc)
 target_sources(cairn_master_core PRIVATE machines/machine_enrolment.cc machines/machine_registry.cc machines/machine_removal.cc
   machines/machine_requests.cc machines/machine_status.cc machines/master_machines.cc)

@@ -41,6 +41,7 @@ Result<SyncTask> CheckSync(ChunkId chunk, const proto::SyncCommand& command) {
   task.epoch = Epoch{command.epoch()};
   task.base = FromProto(command.base());
   task.length = command.length();
+  task.same_bytes = FromProto(command.same_bytes());
   task.rate_bytes_per_second = command.rate_bytes_per_s();
   if (command.urgency() == proto::COPY_BACKGROUND) task.urgency = CopyUrgency::kBackground;
   if (command.urgency() == proto::COPY_ENDANGERED) task.urgency = CopyUrgency::kLastCopy;

@@ -349,7 +349,7 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
       CAIRN_RETURN_IF_ERROR(disks_->Distrust("disks of this server are not among its data directories any more, or had failed (" +
                                              missing + ")"));
     }
-    TakeDrains(reply.draining_disks());
+    TakeDrains(reply);
     if (reply.epoch_floor() != 0) CAIRN_RETURN_IF_ERROR(disks_->SetEpochFloor(Epoch{reply.epoch_floor()}));
     disks_->move_targets().SetTrashMargin(std::nullopt);
     disks_->MasterAnswered();
@@ -382,15 +382,17 @@ class ControlStream::Impl : public std::enable_shared_from_this<Impl> {
 
   void TakeHeartbeatReply(const proto::HeartbeatReply& reply) {
     disks_->move_targets().SetTrashMargin(reply.trash_margin_bytes());
-    TakeDrains(reply.draining_disks());
+    TakeDrains(reply);
     if (options_.balancer != nullptr) options_.balancer->SetOrder(reply.balance());
     if (callbacks_.settings) callbacks_.settings(reply.settings());
     if (reply.has_restores()) restores_.Set(reply.restores().SerializeAsString());
   }
 
-  void TakeDrains(const google::protobuf::RepeatedPtrField<std::string>& disks) {
+  template <typename Reply>
+  void TakeDrains(const Reply& reply) {
+    if (options_.drainer != nullptr) options_.drainer->SetOrders(reply.drain_orders());
     std::set<Uuid> draining;
-    for (const std::string& text : disks) {
+    for (const std::string& text : reply.draining_disks()) {
       Uuid disk;
       if (Uuid::Parse(text, &disk)) draining.insert(disk);
     }

@@ -18,6 +18,7 @@
 #include "chunkserver/control/command_executor.h"
 #include "chunkserver/control/server_rules.h"
 #include "chunkserver/disks/disk_balancer.h"
+#include "chunkserver/disks/disk_drainer.h"
 #include "chunkserver/disks/disk_set.h"
 #include "chunkserver/service/server_identity.h"
 #include "common/clock.h"
@@ -43,6 +44,7 @@ struct ControlStreamOptions {
   std::shared_ptr<identity::Keyring> keyring;  // null: plaintext
   bool probe_peers = false;                    // see peer_prober.h
   DiskBalancer* balancer = nullptr;            // gets the master's orders; may be null
+  DiskDrainer* drainer = nullptr;              // likewise
   std::vector<Uuid> retired_disks = {};        // as in proto::Register
   ServerRules rules = {};
 };

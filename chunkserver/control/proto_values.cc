@@ -39,6 +39,7 @@ void ToProto(const DiskStatus& disk, proto::DiskInfo* to) {
   if (disk.disk) to->set_disk_uuid(disk.disk.ToString());
   to->set_path(EncodeName(disk.path));
   to->set_file_system_id(disk.file_system_id);
+  to->set_dedicated(disk.dedicated);
   to->set_former_server(disk.former_server.value());
   to->set_storage_class(EscapeInvalidUtf8(disk.storage_class));
   to->set_total_bytes(disk.usage.total_bytes);

@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
 
@@ -16,6 +17,21 @@ constexpr int64_t kPauseNanos = kNanosPerSecond / 2;
 
 }  // namespace
 
+DiskDrainer::DiskDrainer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock, ClientsActive clients)
+    : disks_(disks), clients_(std::move(clients)), limiter_(bytes_per_second, clock) {
+  for (size_t disk = 0; disk < disks_->count(); ++disk) paces_.emplace_back(clock);
+}
+
+void DiskDrainer::SetOrders(const google::protobuf::RepeatedPtrField<proto::DiskDrainOrder>& orders) {
+  if (!std::exchange(has_orders_, !orders.empty()) && orders.empty()) return;
+  for (const DiskStatus& disk : disks_->States()) {
+    if (disk.index >= paces_.size()) continue;
+    const auto order = std::ranges::find(orders, disk.disk.ToString(), &proto::DiskDrainOrder::disk_uuid);
+    paces_[disk.index].limiter.SetRate(order == orders.end() ? 0 : order->bytes_per_second());
+    paces_[disk.index].paused = order != orders.end() && order->paused();
+  }
+}
+
 void DiskDrainer::Start() {
   for (size_t disk = 0; disk < disks_->count(); ++disk) {
     threads_.emplace_back([this, disk] {
@@ -27,6 +43,7 @@ void DiskDrainer::Start() {
 
 void DiskDrainer::Stop() {
   limiter_.Stop();
+  for (Pace& pace : paces_) pace.limiter.Stop();
   threads_.clear();
 }
 
@@ -38,7 +55,12 @@ uint64_t DiskDrainer::DrainOnce() {
 
 uint64_t DiskDrainer::Drain(size_t disk) {
   if (disk == 0) disks_->EraseSuperseded(kSupersededAtATime);  // of all disks
-  const auto wanted = [&] { return !limiter_.stopped() && disks_->draining(disk); };
+  Pace& pace = paces_.at(disk);
+  const auto chosen = [&] { return pace.limiter.bytes_per_second() != 0 ? &pace.limiter : &limiter_; };
+  RateLimiter* const limiter = chosen();
+  const auto wanted = [&] {
+    return !limiter_.stopped() && disks_->draining(disk) && !pace.paused && chosen() == limiter;
+  };
   const auto rest = [&](int64_t worked_ns) {
     // Reads and writes alternate, so half of the time is about a quarter of either disk's.
     RestBesideClients(clients_, worked_ns, limiter_);
@@ -51,7 +73,7 @@ uint64_t DiskDrainer::Drain(size_t disk) {
     const std::vector<ChunkId> page = disks_->ChunksOn(disk, kChunksAtATime, after);
     if (page.empty()) break;
     after = page.back();
-    for (const Status& status : disks_->Relocate(page, disk, {.limiter = &limiter_, .go_on = rest})) {
+    for (const Status& status : disks_->Relocate(page, disk, {.limiter = limiter, .go_on = rest})) {
       if (status.ok()) {
         ++moved;
       } else if (status.code() == StatusCode::kNoSpace) {
@@ -66,7 +88,7 @@ uint64_t DiskDrainer::Drain(size_t disk) {
     note += (note.empty() ? "" : "; ") + std::to_string(count) + ": " + why;
     if (note.size() > 400) break;
   }
-  disks_->NoteDrain(disk, note);
+  disks_->NoteDrain(disk, pace.paused ? "waiting for its window" : note);
   if (moved > 0) CAIRN_LOG(Info, "{} chunks moved to other disks", moved);
   return moved;
 }

@@ -5,7 +5,9 @@
 // Thread-safety: Start and Stop from one thread; DrainOnce from one thread at a time.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <deque>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -14,28 +16,39 @@
 #include "chunkserver/disks/disk_set.h"
 #include "common/clock.h"
 #include "common/rate_limiter.h"
+#include "proto/cairn/cluster.pb.h"
 
 namespace cairn::chunkserver {
 
 class DiskDrainer {
  public:
   // 0: no limit.
-  DiskDrainer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock, ClientsActive clients = nullptr)
-      : disks_(disks), clients_(std::move(clients)), limiter_(bytes_per_second, clock) {}
+  DiskDrainer(DiskSet* disks, uint64_t bytes_per_second, const Clock* clock, ClientsActive clients = nullptr);
   ~DiskDrainer() { Stop(); }
 
   void Start();
   void Stop();
   void SetRate(uint64_t bytes_per_second) { limiter_.SetRate(bytes_per_second); }
+  // All of them; from one thread. A disk's own rate replaces the one that the disks share.
+  void SetOrders(const google::protobuf::RepeatedPtrField<proto::DiskDrainOrder>& orders);
   // One round over the disks that are drained now. Answers how many replicas moved.
   uint64_t DrainOnce();
 
  private:
+  struct Pace {
+    // The credit makes up for the syncs between batches.
+    explicit Pace(const Clock* clock) : limiter(0, clock, kNanosPerSecond) {}
+    RateLimiter limiter;
+    std::atomic<bool> paused = false;
+  };
+
   uint64_t Drain(size_t disk);
 
   DiskSet* const disks_;
   const ClientsActive clients_;
   RateLimiter limiter_;
+  std::deque<Pace> paces_;  // by disk
+  bool has_orders_ = false;
   std::vector<std::jthread> threads_;  // one for each disk: a round over one can take a day
 };
 

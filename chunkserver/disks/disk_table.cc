@@ -14,6 +14,7 @@ void DiskTable::Append(Disk disk) {
   Slot& slot = *(slots_.at(index) = std::make_unique<Slot>());
   slot.path = std::move(disk.path);
   slot.file_system_id = std::move(disk.file_system_id);
+  slot.dedicated = disk.dedicated;
   slot.open_error = std::move(disk.open_error);
   slot.queue = std::make_unique<DiskQueue>([this, index] { return HangOf(index); });
   const MutexLock lock(slot.mu);
@@ -187,6 +188,7 @@ std::vector<DiskStatus> DiskTable::States() const {
     state.index = disk;
     state.path = slot.path;
     state.file_system_id = slot.file_system_id;
+    state.dedicated = slot.dedicated;
     state.failure = FailureOf(disk);
     state.queue = slot.queue->depth();
     if (const StorePtr store = StoreAt(disk)) {

@@ -34,12 +34,14 @@ struct Disk {
   Status open_error;
   std::shared_ptr<void> in_use = nullptr;  // is dropped when the disk is removed
   ServerId former_server = {};             // as in DiskStatus
+  bool dedicated = false;                  // as in DiskInfo
 };
 
 // What is known of a disk at one moment.
 struct DiskStatus {
   std::string path;
   std::string file_system_id;
+  bool dedicated = false;
   std::string storage_class;
   Uuid disk;
   StoreUsage usage;
@@ -150,6 +152,7 @@ class DiskTable {
     // Constant.
     std::string path;
     std::string file_system_id;
+    bool dedicated = false;
     Status open_error;
 
     mutable Mutex mu;

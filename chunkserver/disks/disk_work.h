@@ -45,6 +45,7 @@ class DiskWork {
   void SetRates(const DiskWorkOptions& options);
   Scrubber& scrubber() { return *scrubber_; }
   DiskBalancer& balancer() { return balancer_; }
+  DiskDrainer& drainer() { return drainer_; }
 
  private:
   bool ServesClients() const;

@@ -10,6 +10,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include <filesystem>
 #include <fstream>
 
 #include "common/log.h"
@@ -17,9 +18,41 @@
 
 namespace cairn::chunkserver {
 
+namespace {
+
+// Not so for a bind mount, which shows only a part of it.
+bool IsRootOfFileSystem(const std::filesystem::path& mount_point) {
+  struct statx info{};
+  if (statx(AT_FDCWD, mount_point.c_str(), 0, STATX_MNT_ID, &info) != 0) return false;
+  std::ifstream table("/proc/self/mountinfo");
+  for (std::string id, skipped, root; table >> id >> skipped >> skipped >> root;
+       std::getline(table, skipped)) {
+    if (id == std::to_string(info.stx_mnt_id)) return root == "/";
+  }
+  return false;
+}
+
+}  // namespace
+
 bool IsBtrfs(const std::string& directory) {
   struct statfs info{};
   return statfs(directory.c_str(), &info) == 0 && info.f_type == BTRFS_SUPER_MAGIC;
+}
+
+bool HasFileSystemToItself(const std::string& directory) {
+  std::error_code error;
+  std::filesystem::path path = std::filesystem::canonical(directory, error);
+  for (; !error && path.has_relative_path(); path = path.parent_path()) {
+    struct stat own{};
+    struct stat above{};
+    if (stat(path.c_str(), &own) != 0 || stat(path.parent_path().c_str(), &above) != 0) return false;
+    if (own.st_dev != above.st_dev) return IsRootOfFileSystem(path);
+    for (std::filesystem::directory_iterator it(path.parent_path(), error), end; !error && it != end;
+         it.increment(error)) {
+      if (it->path() != path && it->path().filename() != "lost+found") return false;
+    }
+  }
+  return false;
 }
 
 std::string FileSystemId(const std::string& directory) {

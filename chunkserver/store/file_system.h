@@ -11,6 +11,9 @@ namespace cairn::chunkserver {
 // subvolumes. Empty when the directory cannot be examined.
 std::string FileSystemId(const std::string& directory);
 
+// Whether nothing but `lost+found` lies beside the directory, up to its mount point.
+bool HasFileSystemToItself(const std::string& directory);
+
 // btrfs frees an extent only when all of it is unused, so holes between record heads free nothing. Its free
 // space may not reflect writes, even synced ones, or deletions before the next commit (30 s).
 bool IsBtrfs(const std::string& directory);

@@ -95,10 +95,13 @@ class Copier::Run {
   void Prefetch() {
     if (task_.fork_of) return;
     if (task_.length == 0 || !HasNoBytes() || !copier_->limiter_.Take(task_.length)) return;
+    limiter_.Reserve(task_.length);
     whole_ = Read({0, task_.length}, source_);
   }
   bool Copy() {
-    if (outcome_.status.ok()) outcome_.status = IsLocalFork() ? CopyFork() : whole_.valid() ? CopyWhole() : CopyDifferences();
+    if (!outcome_.status.ok() || HasSameBytes()) return outcome_.status.ok();
+    outcome_.status = IsLocalFork() ? CopyFork() : whole_.valid() ? CopyWhole() : CopyDifferences();
+    if (outcome_.status.ok()) AwaitOwnRate();
     return outcome_.status.ok();
   }
   bool Install() { return Note(copier_->disks_->SyncInstall(task_.chunk, task_.base)); }
@@ -150,7 +153,24 @@ class Copier::Run {
       copier_->NoteAdvance(task_.chunk);
       return limiter_.Take(bytes) && copier_->limiter_.Take(bytes) && WaitForTurn(&turn) ? Status::Ok() : Cancelled();
     }));
+    turn.reset();
+    if (outcome_.status.ok()) AwaitOwnRate();
     return outcome_;
+  }
+
+  // The last piece is paid for too, or chunks of one piece would have no limit.
+  void AwaitOwnRate() {
+    const int64_t paid_ns = limiter_.Reserve(0).begin_ns;
+    for (int64_t left_ns = 0; !Over() && (left_ns = paid_ns - copier_->clock_->NowNanos()) > 0;) {
+      copier_->NoteAdvance(task_.chunk);
+      copier_->limiter_.Sleep(std::min(left_ns, kNanosPerSecond / 5));
+    }
+  }
+
+  bool HasSameBytes() const {
+    ReplicaInfo own;
+    return task_.same_bytes != Stamp{} && !lender_.chunk && copier_->disks_->Query(task_.chunk, &own).ok() &&
+           own.accepted == task_.same_bytes && own.length == task_.length && !own.corrupt;
   }
 
   Status Check() const {

@@ -52,6 +52,7 @@ struct SyncTask {
   std::optional<LocalSource> fork_of = std::nullopt;  // read from `sources`, or without any from this server
   replication::Lineage lineage = {};
   bool block_digests = false;  // all sources give them
+  Stamp same_bytes = {};       // as in SyncCommand
   std::function<Status(const CopyStep&)> work = nullptr;  // runs in place of the sync, at its pace and alone on the chunk
 };
 

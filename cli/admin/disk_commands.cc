@@ -14,6 +14,7 @@
 
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
+#include "cli/admin/pace_options.h"
 #include "cli/admin/status_text.h"
 #include "cli/core/config.h"
 #include "cli/core/format.h"
@@ -29,6 +30,7 @@ struct DiskOptions {
   std::string server;  // empty: all
   std::string disk, reason;
   bool bad = false, force = false, preview = false, wait = false;
+  PaceOptions pace;
 };
 
 Status ListDisks(Context& context, const DiskOptions& options) {
@@ -121,6 +123,7 @@ Status ShowDisk(Context& context, const DiskOptions& options) {
                               Printable(found.disk.problem()), found.disk.storage_class(), found.disk.chunks())
                << fmt::format("  space    {} used by chunks, {} free of {}\n", HumanBytes(found.disk.used_bytes()),
                               HumanBytes(found.disk.free_bytes()), HumanBytes(found.disk.total_bytes()));
+  if (found.disk.has_drain_pace()) *context.out << "  drain    " << PaceText(found.disk.drain_pace()).substr(2) << "\n";
   if (found.disk.has_scrub()) *context.out << "  checked  " << ScrubText(found.disk.scrub()) << "\n";
   *context.out << std::flush;
   return Status::Ok();
@@ -154,6 +157,7 @@ Status ChangeDisk(Context& context, const DiskOptions& options, proto::DiskActio
   request.set_operator_(UserName(getuid()));
   request.set_force(options.force);
   request.set_preview(options.preview);
+  CAIRN_RETURN_IF_ERROR(AddPace(context, options.pace, &request, [&](const auto& preview) { return admin.ChangeDisk(preview); }));
   CAIRN_ASSIGN_OR_RETURN(const auto response, admin.ChangeDisk(request));
   const bool refused = response.status().code() != 0;
   if (context.json) {
@@ -204,6 +208,7 @@ void RegisterDiskCommands(CLI::App& app, Context& context) {
   drain->add_flag("--preview", options->preview, "Change nothing: say what there is to move (exit code 1: it would be refused without --force)");
   drain->add_flag("--force", options->force, "Drain even if not all chunks fit elsewhere; needs --reason");
   drain->add_flag("--wait", options->wait, "Show the progress until it is empty");
+  AddPaceOptions(drain, &options->pace);
   change("undrain", "Return a disk to service", proto::DISK_UNDRAIN);
   change("forget", "Stop warning about a missing disk that is gone for good", proto::DISK_FORGET);
 }

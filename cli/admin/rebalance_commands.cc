@@ -14,6 +14,7 @@
 
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
+#include "cli/admin/pace_options.h"
 #include "cli/admin/status_text.h"
 #include "cli/admin/target.h"
 #include "cli/core/config.h"
@@ -183,6 +184,13 @@ Status CheckScopeIsKnown(AdminClient& admin, proto::RebalanceRequest request) {
           "this master is too old to limit a rebalancing and would move between all servers; upgrade it first"};
 }
 
+std::string LastRunText(const proto::RebalanceStatus& state) {
+  if (state.past().empty()) return "";
+  const proto::PastRebalancing& run = *state.past().rbegin();
+  return fmt::format("  the last run moved {} and ended at {}: {}\n", HumanBytes(run.moved_bytes()),
+                     IsoTime({.seconds = run.ended_unix_seconds()}), Printable(run.result()));
+}
+
 Status Run(Context& context, proto::RebalanceRequest request, bool watch, const std::string& save = {}) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   AdminClient admin(context, masters);
@@ -201,6 +209,7 @@ Status Run(Context& context, proto::RebalanceRequest request, bool watch, const 
     } else {
       if (planned) *context.out << PlanText(response.plan());
       if (request.action() != proto::REBALANCE_PLAN) *context.out << RebalanceText(response.state(), "  ", first || response.state().state() == "idle");
+      if (response.state().state() == "idle" && request.action() == proto::REBALANCE_STATUS) *context.out << LastRunText(response.state());
       *context.out << std::flush;
     }
     if (!watch || Interrupted() || !*context.out) return Status::Ok();
@@ -242,7 +251,7 @@ Status Fill(Context& context, const RebalanceOptions& options, proto::RebalanceR
     CAIRN_ASSIGN_OR_RETURN(const uint64_t rate, ParseRate(options.rate, {.name = "rate", .warn = WarnTo(*context.err)}));
     request->set_bytes_per_second(rate);
   }
-  if (options.window_given) request->set_window(options.window == "always" ? "" : options.window);
+  if (options.window_given) request->set_window(options.window);
   return Status::Ok();
 }
 
@@ -285,9 +294,7 @@ void RegisterRebalanceCommands(CLI::App& app, Context& context) {
     command->add_option_function<std::string>(
         "--window",
         [options](const std::string& text) {
-          options->window = text;
-          // Masters know midnight only as 00:00.
-          for (size_t at = 0; (at = options->window.find("24:00")) != std::string::npos;) options->window.replace(at, 2, "00");
+          options->window = WindowForMaster(text);
           options->window_given = true;
         },
         "Move only during these hours, in the master's local time: 22:00-06:00, or always");

@@ -14,6 +14,7 @@
 
 #include "cli/admin/admin.h"
 #include "cli/admin/admin_client.h"
+#include "cli/admin/pace_options.h"
 #include "cli/admin/status_text.h"
 #include "cli/core/config.h"
 #include "cli/core/format.h"
@@ -30,6 +31,7 @@ struct ServerOptions {
   std::string server;
   std::string reason;
   std::string duration;
+  PaceOptions pace;
   bool force = false, preview = false, wait = false, removed = false;
 };
 
@@ -78,7 +80,8 @@ std::string ProgressText(const proto::ServerStatus& server, const proto::ServerC
                                  chunks.chunks(), HumanBytes(chunks.bytes()));
   if (server.mode() == "draining" || server.mode() == "drained") {
     text += fmt::format(", {} of {} moved", chunks.moved(), server.drain_chunks_at_start());
-    if (chunks.chunks() > 0 && chunks.eta_seconds() > 0)
+    text += PaceText(server.drain_pace()) + (server.drain_paused() ? " (not now)" : "");
+    if (chunks.chunks() > 0 && chunks.eta_seconds() > 0 && !server.drain_paused())
       text += ", about " + HumanDuration(static_cast<int64_t>(chunks.eta_seconds())) + " left";
   }
   return text + "\n";
@@ -214,6 +217,9 @@ Status ChangeServer(Context& context, const ServerOptions& options, proto::Serve
     CAIRN_ASSIGN_OR_RETURN(const uint64_t seconds, ParseSeconds(options.duration, {.name = "--for", .warn = WarnTo(*context.err)}));
     request.set_seconds(seconds);
   }
+  CAIRN_RETURN_IF_ERROR(AddPace(context, options.pace, &request, [&](const auto& preview) {
+    return WithNotice(context, [&] { return admin.ChangeServer(preview); });
+  }));
   CAIRN_ASSIGN_OR_RETURN(const auto response, WithNotice(context, [&] { return admin.ChangeServer(request); }));
   const bool refused = response.status().code() != 0;
   if (context.json) {
@@ -395,8 +401,9 @@ void RegisterServerCommands(CLI::App& app, Context& context) {
     command->callback([&context, options, action] { context.Report(ChangeServer(context, *options, action)); });
     return command;
   };
-  add("drain", "Move all chunks off a server; each new replica is verified before the old one is removed", proto::SERVER_DRAIN)
-      ->add_flag("--wait", options->wait, "Show the progress until it is empty");
+  CLI::App* drain = add("drain", "Move all chunks off a server; each new replica is verified before the old one is removed", proto::SERVER_DRAIN);
+  drain->add_flag("--wait", options->wait, "Show the progress until it is empty");
+  AddPaceOptions(drain, &options->pace);
   add("undrain", "Return a server to service; ends a drain or a maintenance, and undoes a removal while chunks still need the server", proto::SERVER_UNDRAIN);
   add("maintenance", "Announce a planned outage, during which the server's replicas are not replaced",
       proto::SERVER_MAINTENANCE)

@@ -204,6 +204,8 @@ std::string StatusText(const proto::StatusResponse& status) {
   text += fmt::format("Space:    {} usable, {} free (raw {}, {} free)\n", HumanBytes(status.usable_bytes()),
                       HumanBytes(status.usable_free_bytes()), HumanBytes(status.raw_bytes()),
                       HumanBytes(status.raw_free_bytes()));
+  if (status.full_unix_seconds() != 0)
+    text += fmt::format("          full on {} at the growth of the last 30 days\n", IsoTime({.seconds = status.full_unix_seconds()}).substr(0, 10));
   text += fmt::format("Policy:   {}\n", PolicyText(PolicyFrom(status.root_policy())));
   text += fmt::format("Content:  {} inodes, {} chunks", status.inodes(), status.chunks());
   if (status.chunks_deleting() != 0) text += fmt::format(", {} being deleted", status.chunks_deleting());

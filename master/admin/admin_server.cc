@@ -38,6 +38,7 @@ Status ServerAdmin::CheckServerChange(const proto::ChangeServerRequest& request)
   }
   switch (request.action()) {
     case proto::SERVER_DRAIN:
+      return CheckWindow(request.pace().window());
     case proto::SERVER_UNDRAIN:
     case proto::SERVER_REMOVE:
       return Status::Ok();
@@ -59,12 +60,19 @@ Status ServerAdmin::ApplyServerChange(const proto::ChangeServerRequest& request,
   ServerKeeper& keeper = deps_.server_keeper;
   std::string kind;
   switch (request.action()) {
-    case proto::SERVER_DRAIN:
-      CAIRN_RETURN_IF_ERROR(keeper.SetMode(id, proto::SERVER_DRAINING, 0, request.reason(),
-                                           request.operator_(), impact.chunks()));
+    case proto::SERVER_DRAIN: {
+      const ServerInfo& server = *deps_.servers.Find(id);
+      proto::DrainPace pace = server.drain_pace;
+      pace.MergeFrom(request.pace());
+      const bool goes_on = server.mode == proto::SERVER_DRAINING;
+      CAIRN_RETURN_IF_ERROR(
+          keeper.SetMode(id, proto::SERVER_DRAINING, 0, request.reason(), request.operator_(),
+                         std::max(impact.chunks(), goes_on ? server.drain_chunks : 0), pace));
       kind = "drain.started";
-      *outcome = name + " is being drained: " + std::to_string(impact.chunks()) + " chunks move elsewhere";
+      *outcome = name + " is being drained: " + std::to_string(impact.chunks()) + " chunks move elsewhere" +
+                 LimitsText(pace);
       break;
+    }
     case proto::SERVER_UNDRAIN:
       CAIRN_RETURN_IF_ERROR(
           keeper.SetMode(id, proto::SERVER_IN_SERVICE, 0, request.reason(), request.operator_(), 0));

@@ -17,6 +17,7 @@
 #include "master/cold/cold_keeper.h"
 #include "master/control/server_keeper.h"
 #include "master/feed/feed_status.h"
+#include "master/health/capacity_history.h"
 #include "master/health/findings.h"
 #include "master/health/health_watch.h"
 #include "master/health/master_findings.h"
@@ -81,7 +82,8 @@ void AddMissingDisk(const ServerInfo& server, const proto::DiskRecord& record, p
                          ToString(server.id) + ". If it is gone for good, run cairn disk forget " + record.disk_uuid());
 }
 
-void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::StatusResponse* response) {
+void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server,
+               std::map<std::string, uint32_t>* file_systems, proto::StatusResponse* response) {
   const bool removed = server.mode == proto::SERVER_REMOVED;
   proto::ServerStatus* status = removed ? response->add_removed_servers() : response->add_servers();
   status->set_mode(ServerModeText(deps.server_keeper, server));
@@ -91,6 +93,8 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
         std::max<int64_t>(0, server.maintenance_until_wall_ns - deps.time.wall()) / kNanosPerMilli));
   }
   status->set_drain_chunks_at_start(server.drain_chunks);
+  if (HasLimits(server.drain_pace)) *status->mutable_drain_pace() = server.drain_pace;
+  status->set_drain_paused(IsPaused(server.drain_pace, deps.time.wall()));
   status->set_downs_last_hour(ServerRegistry::DownsLastHour(server, deps.time.now()));
   if (status->downs_last_hour() >= kFlapping && !removed) {
     response->add_warnings(ToString(server.id) + " went down " + std::to_string(status->downs_last_hour()) +
@@ -132,6 +136,14 @@ void AddServer(const StatusAdmin::Deps& deps, const ServerInfo& server, proto::S
     one->set_total_bytes(disk.total_bytes());
     one->set_free_bytes(disk.free_bytes());
     one->set_used_bytes(disk.used_bytes());
+    one->set_reserve_bytes(disk.reserve_bytes());
+    one->set_dedicated(disk.dedicated());
+    one->set_file_system(
+        file_systems->try_emplace(FileSystemKey(server, disk), file_systems->size() + 1).first->second);
+    for (const proto::DiskRecord& record : server.roster) {
+      if (record.draining() && record.disk_uuid() == disk.disk_uuid() && HasLimits(record.drain_pace()))
+        *one->mutable_drain_pace() = record.drain_pace();
+    }
     const bool drained = disk.draining() && deps.server_keeper.Drained(server.id, disk);
     one->set_state(DiskState(disk, drained));
     one->set_problem(disk.draining() && !disk.failed() ? disk.drain_note() : disk.problem());
@@ -218,7 +230,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   response->set_version(deps_.options.version);
   response->set_build(deps_.options.build);
   response->set_unix_ms(deps_.time.wall() / kNanosPerMilli);
-  for (const auto& [id, server] : deps_.servers.all()) AddServer(deps_, server, response);
+  std::map<std::string, uint32_t> file_systems;
+  for (const auto& [id, server] : deps_.servers.all()) AddServer(deps_, server, &file_systems, response);
   AddSlowServers(deps_.servers, response);
   if (auto quotas = QuotaStatusOf(deps_.meta)) *response->mutable_quotas() = *std::move(quotas);
   const ClusterSpace space = deps_.servers.Space();
@@ -250,6 +263,8 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
     one->set_count(count);
   }
   deps_.rebalancer.FillStatus(response->mutable_rebalance());
+  for (proto::CopyFlow& flow : deps_.repair.Flows()) *response->add_copy_flows() = std::move(flow);
+  response->set_full_unix_seconds(deps_.capacity.FullAt(space.free_bytes));
   const TrashUse trash = TrashUseOf(deps_.meta);
   response->set_trash_files(trash.inodes);
   response->set_trash_bytes(trash.bytes);
@@ -342,6 +357,17 @@ void StatusAdmin::FillStatus(proto::StatusResponse* response) {
   AddConsumerStatus(deps_.meta, response);
   if (master_group_) AddMasterGroup(group, response);
   AddMachineFindings(deps_.machines, group, response);
+}
+
+void StatusAdmin::AddHistory(proto::StatusResponse* response) const {
+  for (const auto& [hour, sample] : deps_.capacity.samples()) *response->add_history() = sample;
+}
+
+void StatusAdmin::RecordCapacity() {
+  if (!deps_.capacity.TakeDue() || !deps_.space.MutationsAllowed().ok()) return;
+  proto::StatusResponse status;
+  FillStatus(&status);
+  deps_.capacity.Record(status);
 }
 
 proto::Event ToProto(const NumberedEvent& event) {

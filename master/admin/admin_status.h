@@ -11,6 +11,7 @@
 
 namespace cairn::master {
 
+class CapacityHistory;
 class ColdKeeper;
 class CommitPipeline;
 class ContentComparer;
@@ -55,6 +56,7 @@ class StatusAdmin {
     const ColdKeeper& cold;
     const RollbackAdmin& rollbacks;
     const MachineRegistry& machines;
+    CapacityHistory& capacity;
   };
 
   explicit StatusAdmin(const Deps& deps) : deps_(deps) {}
@@ -65,6 +67,9 @@ class StatusAdmin {
   }
 
   void FillStatus(proto::StatusResponse* response);
+  void AddHistory(proto::StatusResponse* response) const;
+  // Call periodically.
+  void RecordCapacity();
 
  private:
   const Deps deps_;

@@ -9,6 +9,7 @@
 #include "common/move_room.h"
 #include "master/control/server_keeper.h"
 #include "master/log/event_log.h"
+#include "master/repair/move_governor.h"
 #include "master/runtime/round_clock.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/server_sender.h"
@@ -119,6 +120,13 @@ DrainRoom RoomToDrain(const FoundDisk& disk, bool keeps_trash) {
   return room;
 }
 
+Status CheckPace(const ServerInfo& server, const proto::DrainPace& pace) {
+  if (!HasLimits(pace) || server.features.Has(Feature::kDrainPace)) return CheckWindow(pace.window());
+  return {StatusCode::kVersionMismatch,
+          ToString(server.id) +
+              " is too old to limit a disk's drain; upgrade it, or leave out --rate and --window"};
+}
+
 // Why a disk cannot be drained at all; what could be forced goes to *response.
 Status CheckDrain(const FoundDisk& disk, bool keeps_trash, proto::ChangeDiskResponse* response) {
   const std::string name = ToString(disk.server->id);
@@ -223,15 +231,20 @@ proto::ChangeDiskResponse TopologyAdmin::ChangeDisk(const proto::ChangeDiskReque
   std::string outcome;
   switch (request.action()) {
     case proto::DISK_DRAIN: {
-      const Status checked = CheckDrain(disk, deps_.spare_room.keeps_trash(), &response);
+      if (request.has_pace()) *response.mutable_pace() = request.pace();
+      Status checked = CheckDrain(disk, deps_.spare_room.keeps_trash(), &response);
+      if (checked.ok()) checked = CheckPace(*disk.server, request.pace());
       if (!checked.ok()) return fail(checked);
       if (response.refusals_size() > 0 && !request.force() && !request.preview())
         return fail(Status(StatusCode::kFailedPrecondition, "refused: " + response.refusals(0)));
+      if (!record.draining()) record.clear_drain_pace();
+      if (request.has_pace()) record.mutable_drain_pace()->MergeFrom(request.pace());
       record.set_draining(true);
       *record.mutable_since() = deps_.time.TimeNow();
       kind = "disk.draining";
       outcome = what + " is being drained: its " + std::to_string(disk.info->chunks()) + " chunks (" +
-                std::to_string(disk.info->used_bytes() >> 20) + " MiB) move to other disks of the server";
+                std::to_string(disk.info->used_bytes() >> 20) + " MiB) move to other disks of the server" +
+                LimitsText(record.drain_pace());
       break;
     }
     case proto::DISK_UNDRAIN:

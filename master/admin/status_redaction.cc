@@ -35,9 +35,10 @@ std::string HiddenFindings(int count) {
 void RemoveNames(proto::StatusResponse* status) {
   const int reasons = status->reasons_size();
   const int warnings = status->warnings_size();
-  KeepNumbersAnd({"cluster_id", "health", "version", "build", "servers", "root_policy", "policies",
-                  "metadata", "master_group", "rebalance", "operations", "security", "jobs"},
-                 status);
+  KeepNumbersAnd(
+      {"cluster_id", "health", "version", "build", "servers", "root_policy", "policies", "metadata",
+       "master_group", "rebalance", "operations", "security", "jobs", "copy_flows", "history"},
+      status);
   status->set_without_names(true);
   if (reasons > 0) status->add_reasons(HiddenFindings(reasons));
   if (warnings > 0) status->add_warnings(HiddenFindings(warnings));
@@ -52,6 +53,9 @@ void RemoveNames(proto::StatusResponse* status) {
     KeepNumbersAnd({}, policy.mutable_policy());
   }
   HideText(status->mutable_rebalance()->mutable_scope());
+  for (proto::PastRebalancing& run : *status->mutable_rebalance()->mutable_past()) {
+    if (run.result().starts_with("cancelled")) run.set_result("cancelled");  // without by whom
+  }
 }
 
 }  // namespace cairn::master

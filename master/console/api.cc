@@ -219,6 +219,24 @@ struct Api::Route {
 const std::vector<Api::Route>& Api::Routes() {
   static const std::vector<Route> routes = {
       {"GET", "/api/status", [](Api&, Calls& calls, const Request&) { return Ask(calls, &Stub::Status, proto::StatusRequest()); }},
+      {"GET", "/api/capacity",
+       [](Api&, Calls& calls, const Request&) {
+         proto::StatusRequest request;
+         request.set_with_history(true);
+         auto status = calls.Call(&Stub::Status, request);
+         if (!status.ok()) return ErrorResponse(status.status());
+         nlohmann::json columns{{"t", nlohmann::json::array()}};
+         for (const proto::CapacitySample& sample : status->history()) {
+           columns["t"].push_back(sample.unix_seconds() * 1000);
+           columns["raw_bytes"].push_back(sample.raw_bytes());
+           columns["raw_free_bytes"].push_back(sample.raw_free_bytes());
+           columns["chunk_bytes"].push_back(sample.chunk_bytes());
+           columns["health"].push_back(sample.health());
+         }
+         Response response;
+         response.body = columns.dump();
+         return response;
+       }},
       {"GET", "/api/masters",
        [](Api&, Calls& calls, const Request&) {
          return Ask(calls, &MastersStub::List, proto::ListMastersRequest());

@@ -26,6 +26,17 @@ constexpr int64_t kServersPeriodNanos = kNanosPerSecond / 5;
 constexpr size_t kForgetPage = 500;
 constexpr int64_t kEmptyNanos = 600 * kNanosPerSecond;  // an empty list stays empty but for a copy that was under way
 
+template <typename Reply>
+void AddDrain(const proto::DiskRecord& disk, int64_t wall_ns, Reply* reply) {
+  if (!disk.draining()) return;
+  reply->add_draining_disks(disk.disk_uuid());
+  if (!HasLimits(disk.drain_pace())) return;
+  proto::DiskDrainOrder* order = reply->add_drain_orders();
+  order->set_disk_uuid(disk.disk_uuid());
+  order->set_bytes_per_second(disk.drain_pace().bytes_per_second());
+  order->set_paused(IsPaused(disk.drain_pace(), wall_ns));
+}
+
 }  // namespace
 
 Status ServerKeeper::Apply(ServerId server, proto::LogCommand command) {
@@ -71,7 +82,7 @@ void ServerKeeper::OnRegistered(ServerId server, const proto::Register& request,
   if (!change.missing.empty() && reply->epoch_floor() == 0)
     reply->set_epoch_floor(deps_.ids.NextEpoch().value());
   for (const proto::DiskRecord& disk : change.disks) {
-    if (disk.draining()) reply->add_draining_disks(disk.disk_uuid());
+    AddDrain(disk, deps_.time.wall(), reply);
   }
 }
 
@@ -80,11 +91,11 @@ void ServerKeeper::OnHeartbeat(const ServerInfo& server, const proto::Heartbeat&
   std::vector<proto::DiskRecord> disks = server.roster;
   bool settled = false;
   for (proto::DiskRecord& disk : disks) {
-    if (disk.draining()) reply->add_draining_disks(disk.disk_uuid());
+    AddDrain(disk, deps_.time.wall(), reply);
     const auto now = std::find_if(server.disks.begin(), server.disks.end(),
                                   [&](const proto::DiskInfo& info) {
                                     return info.disk_uuid() == disk.disk_uuid() || (info.disk_uuid().empty() && info.path() == disk.path());
-                                  });
+    });
     const bool failed = now != server.disks.end() && now->failed();
     if (failed != disk.failed() && (failed || heartbeat.missing_disks_taken())) {
       disk.set_failed(failed);
@@ -117,7 +128,8 @@ void ServerKeeper::TellDrainedDisks(const ServerInfo& server) {
 }
 
 Status ServerKeeper::SetMode(ServerId server, proto::ServerMode mode, int64_t until_wall_ns,
-                             const std::string& reason, const std::string& by, uint64_t drain_chunks) {
+                             const std::string& reason, const std::string& by, uint64_t drain_chunks,
+                             const proto::DrainPace& pace) {
   proto::LogCommand command;
   auto* set = command.mutable_set_server_mode();
   set->set_server(server.value());
@@ -125,6 +137,7 @@ Status ServerKeeper::SetMode(ServerId server, proto::ServerMode mode, int64_t un
   set->set_reason(reason);
   set->set_operator_(by);
   set->set_drain_chunks(drain_chunks);
+  if (HasLimits(pace)) *set->mutable_drain_pace() = pace;
   if (until_wall_ns != 0) {
     set->mutable_maintenance_until()->set_seconds(until_wall_ns / kNanosPerSecond);
     set->mutable_maintenance_until()->set_nanos(static_cast<uint32_t>(until_wall_ns % kNanosPerSecond));

@@ -52,7 +52,7 @@ class ServerKeeper {
   // Records the new mode and lets repair look at the server's chunks again. `until_wall_ns` 0: no
   // maintenance.
   Status SetMode(ServerId server, proto::ServerMode mode, int64_t until_wall_ns, const std::string& reason,
-                 const std::string& by, uint64_t drain_chunks);
+                 const std::string& by, uint64_t drain_chunks, const proto::DrainPace& pace = {});
   // The administrator's name and place in the topology, complete; repair looks at its chunks again, sessions hear of it.
   Status SetLabels(ServerId server, const proto::SetServerLabelsCmd& labels);
   Status SetDisks(ServerId server, const std::vector<proto::DiskRecord>& disks);

@@ -10,8 +10,10 @@
 #include "master/runtime/round_clock.h"
 #include "master/servers/commander.h"
 #include "master/servers/server_registry.h"
+#include "master/servers/spare_room.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/chunks/replica_sets.h"
 #include "master/store/meta_store.h"
 
 namespace cairn::master {
@@ -22,6 +24,8 @@ constexpr size_t kEraseLooksPerTick = 4000;
 constexpr size_t kMaxErasures = 4096;
 constexpr size_t kErasePage = 2000;
 constexpr int64_t kEraseRetryNanos = 5 * kNanosPerSecond;
+constexpr int64_t kMeasuredNanos = kNanosPerSecond;  // until a chunkserver has looked at its disks again
+constexpr int64_t kLongestReportNanos = 10 * kNanosPerSecond;
 constexpr int64_t kLongestWaitForCopiesNanos = 60 * kNanosPerSecond;
 
 }  // namespace
@@ -37,7 +41,39 @@ void Erasure::Add(ChunkId chunk, uint64_t log_index) {
     overflow_ = true;
     return;
   }
-  queue_[chunk].log_index = log_index;
+  Entry& entry = queue_[chunk];
+  entry.log_index = log_index;
+  const auto record = ChunkRecordOf(deps_.meta, chunk);
+  if (!record) return;
+  entry.bytes = StoredBytesPerMember(*record);
+  for (const uint32_t member : record->members())
+    frees_[entry.counted.emplace_back(member)].queued += entry.bytes;
+}
+
+Erasure::Queue::iterator Erasure::Drop(Queue::iterator entry) {
+  for (const ServerId server : entry->second.counted) frees_[server].queued -= entry->second.bytes;
+  return queue_.erase(entry);
+}
+
+void Erasure::NoteErased(ServerId server, Entry& entry) {
+  if (std::erase(entry.counted, server) == 0) return;
+  Frees& frees = frees_[server];
+  frees.queued -= entry.bytes;
+  const int64_t now_ns = deps_.time.now();
+  while (!frees.erased.empty() && frees.erased.front().first < now_ns - kLongestReportNanos)
+    frees.erased.pop_front();
+  if (frees.erased.empty() || frees.erased.back().first < now_ns - kMeasuredNanos / 10)
+    frees.erased.emplace_back(now_ns, 0);
+  frees.erased.back().second += entry.bytes;
+}
+
+uint64_t Erasure::Freeing(ServerId server) const {
+  const auto frees = frees_.find(server);
+  if (frees == frees_.end()) return 0;
+  uint64_t bytes = frees->second.queued;
+  for (const auto& [when_ns, erased] : frees->second.erased)
+    bytes += when_ns + kMeasuredNanos > deps_.servers.Find(server)->heard_ns ? erased : 0;
+  return bytes;
 }
 
 void Erasure::Tick() {
@@ -58,7 +94,7 @@ void Erasure::Tick() {
     if ((entry.due_ns > deps_.time.now() && waits) || AwaitsCopies(it->first, entry) || Send(it->first, entry)) {
       ++it;
     } else {
-      it = queue_.erase(it);
+      it = Drop(it);
     }
   }
 }
@@ -69,7 +105,7 @@ bool Erasure::AwaitsCopies(ChunkId chunk, const Entry& entry) const {
   const auto record = ChunkRecordOf(deps_.meta, chunk);
   const auto needs_room = [this](uint32_t member) {
     const ServerInfo* server = deps_.servers.Find(ServerId(member));
-    return server != nullptr && server->up && server->full("");
+    return server != nullptr && server->up && (server->full("") || MissingRoom(*server) != 0);
   };
   return record && std::ranges::none_of(record->members(), needs_room) && deps_.options.rules.Hold(ServiceRule::kErasureAwaitsCopies);
 }
@@ -117,6 +153,7 @@ bool Erasure::Send(ChunkId chunk, Entry& entry) {
           const StatusCode code = outcome.status.code();
           if (outcome.status.ok() || code == StatusCode::kUnknownChunk) {
             mine.erased.push_back(server);
+            NoteErased(server, mine);
           } else if (!outcome.answered || code != StatusCode::kIoError) {  // its disk failed: like a server that is down
             mine.failed = true;
             CAIRN_LOG(Warning, "{} did not erase chunk {}: {}", ToString(server), ToString(chunk), outcome.status.ToString());
@@ -132,7 +169,7 @@ bool Erasure::Send(ChunkId chunk, Entry& entry) {
             mine.failed = false;
             mine.due_ns = deps_.time.now() + kEraseRetryNanos;
           } else {
-            queue_.erase(it);
+            Drop(it);
           }
         });
   }

@@ -6,8 +6,10 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <set>
+#include <vector>
 
 #include "common/ids.h"
 
@@ -46,6 +48,8 @@ class Erasure {
   void Resume() { overflow_ = true; }
   void Tick();
   size_t queued() const { return queue_.size(); }
+  // The bytes that wait for their erasure on that server, or that it has erased but not reported yet.
+  uint64_t Freeing(ServerId server) const;
 
  private:
   struct Entry {
@@ -54,14 +58,24 @@ class Erasure {
     uint32_t running = 0;
     bool failed = false;
     std::vector<ServerId> erased;  // recorded together, so that the chunk's record is written once
+    uint64_t bytes = 0;
+    std::vector<ServerId> counted;  // in Frees::queued
   };
+  struct Frees {
+    uint64_t queued = 0;
+    std::deque<std::pair<int64_t, uint64_t>> erased;  // when, bytes
+  };
+  using Queue = std::map<ChunkId, Entry>;
+  Queue::iterator Drop(Queue::iterator entry);
+  void NoteErased(ServerId server, Entry& entry);
   // Commands are sent for the entry; false when nothing is left to do with it now.
   bool Send(ChunkId chunk, Entry& entry);
   bool AwaitsCopies(ChunkId chunk, const Entry& entry) const;
   void Refill();
 
   const Deps deps_;
-  std::map<ChunkId, Entry> queue_;
+  Queue queue_;
+  std::map<ServerId, Frees> frees_;
   std::set<ChunkId> held_;
   ChunkId cursor_;  // round robin over the queue
   size_t running_ = 0;

@@ -51,6 +51,9 @@ class Reclaims {
   // How many of them were refused at least once and are being retried.
   size_t paused() const { return paused_.size(); }
 
+  // It runs, and has not been refused.
+  bool Advances(InodeId inode) const { return running_.contains(inode) && !paused_.contains(inode); }
+
   // Called by the operation.
   void OnRefused(InodeId inode) { paused_.insert(inode); }
   void OnFinished(InodeId inode) {

@@ -47,10 +47,12 @@
 #include "master/control/server_messages.h"
 #include "master/copies/copy_keeper.h"
 #include "master/feed/feed_service.h"
+#include "master/gc/early_purge.h"
 #include "master/gc/erasure.h"
 #include "master/gc/reclaim_op.h"
 #include "master/gc/released_chunks.h"
 #include "master/gc/trash_keeper.h"
+#include "master/health/capacity_history.h"
 #include "master/health/health_watch.h"
 #include "master/health/policy_check.h"
 #include "master/leader/effect_dispatcher.h"
@@ -65,6 +67,7 @@
 #include "master/quota/credit_table.h"
 #include "master/quota/usage_keeper.h"
 #include "master/quota/writer_wait.h"
+#include "master/rebalance/readmissions.h"
 #include "master/rebalance/rebalancer.h"
 #include "master/recovery/backup_schedule.h"
 #include "master/recovery/history_gate.h"
@@ -219,6 +222,7 @@ struct Components {
   Reclaims reclaims;
   ReleasedChunkSweeper released;
   TrashKeeper trash_keeper;
+  EarlyPurge early_purge{{time, pipeline, meta, events, servers, reclaims, erasure}};
 
   // repair/
   PowerLossRecovery power_loss;
@@ -240,6 +244,7 @@ struct Components {
   ColdKeeper cold_keeper;
 
   // rebalance/
+  Readmissions readmissions{{options, time, timers, meta, servers, repair, audit}};
   Rebalancer rebalancer;
   Slices chunk_count{time.clock(), timers, [this] {
                        bool more = false;
@@ -249,6 +254,7 @@ struct Components {
 
   // health/
   HealthWatch health;
+  CapacityHistory capacity{time, pipeline};
   PolicyChecker policy_checker;
 
   // control/

@@ -294,8 +294,7 @@ void Leader::RunPeriodic() {
   parts_->broker.KeepBudget();
   parts_->activity.Expire(parts_->time.now());
   parts_->courtesy.Tick();
-  if (std::string why;
-      parts_->sessions.courtesy_count() > 0 && !parts_->trash_keeper.ShortOfSpace(&why).empty())
+  if (parts_->early_purge.short_of_space() && parts_->sessions.courtesy_count() > 0)
     parts_->courtesy.ReleaseOrphans();
 }
 
@@ -317,7 +316,10 @@ void Leader::RunTicks() {
       [](Components& parts) { parts.usage_keeper.Tick(); },
       [](Components& parts) { parts.chunk_count.Run(); },
       [](Components& parts) { parts.trash_keeper.Tick(); },
+      [](Components& parts) { parts.early_purge.Tick(); },
+      [](Components& parts) { parts.readmissions.Tick(); },
       [](Components& parts) { parts.rebalancer.Tick(); },
+      [](Components& parts) { parts.status_admin.RecordCapacity(); },
       [](Components& parts) { parts.volume_limits.Tick(); },
       [](Components& parts) { parts.volume_gate.Tick(); },
       [](Components& parts) { parts.snapshots.Tick(); },

@@ -21,6 +21,17 @@ const PlacementServer* PickWeighted(const std::vector<const PlacementServer*>& c
   return choice.Draw(random);
 }
 
+// "; cs1 is full, cs2 has no working disk"
+std::string FullServersText(const std::vector<const PlacementServer*>& full) {
+  constexpr size_t kMostNamed = 6;
+  std::string text;
+  for (size_t i = 0; i < std::min(full.size(), kMostNamed); ++i)
+    text += (i == 0 ? "; " : ", ") + ToString(full[i]->server) +
+            (full[i]->disks_failed ? " has no working disk" : " is full");
+  return full.size() > kMostNamed ? text + ", and " + std::to_string(full.size() - kMostNamed) + " more"
+                                  : text;
+}
+
 // The sets of these servers. The last ones are remembered: they are a function of what changes rarely.
 const std::vector<std::vector<ServerId>>& CopysetsFor(const PlacementRequest& request, const std::vector<PlacementServer>& servers) {
   struct Remembered {
@@ -132,6 +143,13 @@ WeightedChoice<std::vector<ServerId>> WeighCopysets(const PlacementRequest& requ
   return choice;
 }
 
+bool ClassIsFull(const std::vector<PlacementServer>& servers) {
+  return std::ranges::any_of(servers, [](const PlacementServer& server) {
+    return server.up && server.in_class && server.full && !server.disks_failed &&
+           (server.accepting || server.last_resort);
+  });
+}
+
 Result<std::vector<ServerId>> Place(const PlacementRequest& request,
                                     const std::vector<PlacementServer>& servers, uint64_t seed) {
   std::vector<ServerId> result = request.keep;
@@ -145,7 +163,8 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
 
   uint32_t up = 0;
   uint32_t outside = 0;
-  uint32_t full = 0;
+  uint32_t full = 0;  // or without a disk of the class
+  std::vector<const PlacementServer*> really_full;
   std::map<std::string_view, uint32_t> closed;
   uint32_t in_class = 0;
   std::vector<const PlacementServer*> open;
@@ -154,6 +173,7 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
     if (server.up && server.outside_volume) ++outside;
     if (server.in_class) ++in_class;
     if (server.up && server.full) ++full;
+    if (server.up && server.full && server.in_class) really_full.push_back(&server);
     if (server.up && !server.accepting) ++closed[server.closed_as];
     if (!server.up || server.full || !server.accepting || server.refuses_until_ns != 0 || Contains(request.exclude, server.server) ||
         Contains(request.keep, server.server)) {
@@ -206,8 +226,10 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
   if (result.size() >= request.write_quorum) return result;
   std::string numbers =
       std::to_string(result.size()) + " of the " + std::to_string(request.write_quorum) +
-      " servers required (" + std::to_string(servers.size()) + " known, " + std::to_string(up) + " up, " +
-      std::to_string(full) + " of those full";
+                        " servers required (" + std::to_string(servers.size()) + " known, " +
+                        std::to_string(up) + " up, " + std::to_string(really_full.size()) + " of those full";
+  if (full > really_full.size())
+    numbers += ", " + std::to_string(full - really_full.size()) + " of another storage class";
   for (const auto& [why, count] : closed) numbers += ", " + std::to_string(count) + " " + std::string(why);
   numbers += ")";
   if (full > 0 && up - outside >= request.write_quorum) {
@@ -216,7 +238,11 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
                                               std::to_string(request.write_quorum) +
                                               " servers required have a disk of the policy's storage class; tag disks or change the policy");
     }
-    return Status(StatusCode::kNoSpace, "no place for a new chunk: " + numbers + "; add space or servers");
+    return Status(
+        StatusCode::kNoSpace,
+        "no place for a new chunk: " + numbers + FullServersText(really_full) +
+            (open.empty() ? "; add space or servers"
+                          : "; the others share a failure domain, so add space or servers in another"));
   }
   if (!open.empty()) {
     return Status(StatusCode::kNoQuorum, "no place for a new chunk: " + numbers +

@@ -89,6 +89,9 @@ struct PlacementRequest {
   uint32_t most_per_domain = 0;   // as for Crowded; exceeded only where nothing else is left
 };
 
+// A server of the storage class would take the chunk but for its lack of room.
+bool ClassIsFull(const std::vector<PlacementServer>& servers);
+
 // Between W and N servers. kNoSpace when servers are up but full, kNoQuorum when too few are up: the message
 // has the numbers.
 Result<std::vector<ServerId>> Place(const PlacementRequest& request,

@@ -76,6 +76,18 @@ void BalanceLoop::Update(int64_t now_ns, bool at_rest) {
   }
 }
 
+std::optional<uint64_t> BalanceLoop::BytesLeft() {
+  if (!model_) return 0;
+  if (!model_->surveyed() && !model_->Balanced()) return std::nullopt;
+  const uint64_t of_part = model_->Source() ? model_->BytesToBalance() : 0;
+  uint64_t of_classes = of_part;
+  for (size_t later = part_ + 1; later + 1 < parts_.size(); ++later)
+    of_classes += BalanceModel(Reports(parts_[later]), threshold_percent_).BytesToBalance();
+  if (part_ + 1 == parts_.size()) return of_part;
+  // The last part compares all disks, so the moves of the classes count towards it.
+  return std::max(of_classes, BalanceModel(Reports(parts_.back()), threshold_percent_).BytesToBalance());
+}
+
 bool BalanceLoop::Survey() {
   if (!survey_ || !model_) return false;
   if (survey_->Step()) return true;

@@ -30,6 +30,9 @@ class BalanceLoop {
   bool Survey();
   void OnMoved() { moved_ = true; }
 
+  // What has yet to begin moving between servers. Empty while the goals are not known.
+  std::optional<uint64_t> BytesLeft();
+
   // Null when it has ended.
   BalanceModel* model() { return model_ ? &*model_ : nullptr; }
   MoveFinder& finder() { return finder_; }

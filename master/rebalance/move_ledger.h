@@ -37,11 +37,12 @@ class MoveLedger {
     }
   }
   bool all_reported() const { return ended_.empty(); }
+  uint64_t Leaving(ServerId id) const { return leaving_.contains(id) ? leaving_.at(id) : 0; }
 
   void AddTo(std::vector<BalanceServer>* servers) const {
     for (BalanceServer& server : *servers) {
       const ServerId id = server.place.server;
-      server.leaving_bytes = leaving_.contains(id) ? leaving_.at(id) : 0;
+      server.leaving_bytes = Leaving(id);
       server.arriving_bytes = arriving_.contains(id) ? arriving_.at(id) : 0;
     }
   }

@@ -9,16 +9,7 @@
 namespace cairn::master {
 namespace {
 
-// Up to the first moves go at full rate, from the second on at a tenth.
-constexpr double kQuietBusy = 300, kBusy = 900;
-constexpr double kQuietSlowdown = 2, kSlowdown = 6;
-constexpr double kLeastShare = 0.1;
-constexpr double kBurstSeconds = 1.0;
 constexpr uint64_t kLooksBeyondSample = 100'000;
-
-double ShareAt(double value, double quiet, double most) {
-  return 1 - std::clamp((value - quiet) / (most - quiet), 0.0, 1.0) * (1 - kLeastShare);
-}
 
 const char* ObstacleText(MoveObstacle obstacle) {
   switch (obstacle) {
@@ -310,18 +301,6 @@ std::vector<uint64_t> UseAfter(std::vector<DiskUse> disks, int64_t change) {
   std::vector<uint64_t> after;
   for (const DiskUse& disk : disks) after.push_back(disk.used_bytes);
   return after;
-}
-
-double MoveGovernor::Share(const ForegroundLoad& load) {
-  return std::min(ShareAt(load.busy, kQuietBusy, kBusy), ShareAt(load.slowdown, kQuietSlowdown, kSlowdown));
-}
-
-uint64_t MoveGovernor::Update(uint64_t bytes_per_second, const ForegroundLoad& load, int64_t now_ns) {
-  const double rate = static_cast<double>(bytes_per_second) * Share(load);
-  const double passed = updated_ns_ == 0 ? 0 : static_cast<double>(now_ns - updated_ns_) / 1e9;
-  updated_ns_ = now_ns;
-  tokens_ = std::min(tokens_ + rate * passed, rate * kBurstSeconds);
-  return static_cast<uint64_t>(rate);
 }
 
 }  // namespace cairn::master

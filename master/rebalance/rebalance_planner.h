@@ -100,6 +100,7 @@ class BalanceModel {
 
   bool Balanced() const;
   bool AtGoals() const;
+  bool surveyed() const { return surveyed_; }
   // The least that must move until it is at its goals.
   uint64_t BytesToBalance() const;
   // Fullest minus emptiest, percent of capacity.
@@ -148,28 +149,5 @@ struct DiskUse {
 };
 // About how full each disk of a server is when `change` bytes came (or went): chunks go where most is free, and leave where they are.
 std::vector<uint64_t> UseAfter(std::vector<DiskUse> disks, int64_t change);
-
-// What clients feel of the cluster, at the server where it is worst.
-struct ForegroundLoad {
-  uint32_t busy = 0;    // of a server's loops, 0..1000: what waits in front of them is in no measured latency
-  double slowdown = 0;  // how many times as long as usual a request takes (latency_watch.h)
-};
-
-// How fast moves may go beside the foreground load: the configured rate while nobody waits for it, less the longer clients wait, never
-// nothing.
-class MoveGovernor {
- public:
-  // From 1 down to a tenth.
-  static double Share(const ForegroundLoad& load);
-  // Answers the rate in force.
-  uint64_t Update(uint64_t bytes_per_second, const ForegroundLoad& load, int64_t now_ns);
-  // May a move start? It is charged in full; what is owed is waited off first.
-  bool MayStart() const { return tokens_ > 0; }
-  void Charge(uint64_t bytes) { tokens_ -= static_cast<double>(bytes); }
-
- private:
-  double tokens_ = 0;
-  int64_t updated_ns_ = 0;
-};
 
 }  // namespace cairn::master

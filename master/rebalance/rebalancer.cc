@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <ctime>
 
+#include "common/escape.h"
 #include "common/quantity.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/event_log.h"
-#include "master/repair/copy_slots.h"
+#include "master/rebalance/readmissions.h"
 #include "master/repair/repair_manager.h"
 #include "master/runtime/round_clock.h"
 #include "master/state/chunk_queries.h"
@@ -21,6 +21,8 @@ constexpr int64_t kRebalancePeriodNanos = 200 * kNanosPerMilli;
 constexpr int64_t kAutomaticPeriodNanos = 60 * kNanosPerSecond;
 constexpr int64_t kFutilePeriodNanos = 3600 * kNanosPerSecond;
 constexpr int64_t kSavePeriodNanos = 5 * kNanosPerSecond;
+constexpr int64_t kStallNanos = 10 * kNanosPerSecond;
+constexpr int kMostPastRuns = 10;
 constexpr size_t kLooksPerStep = 128;
 constexpr int kMostFamilyRetries = 10;
 constexpr int64_t kSurveySliceNanos = 2 * kNanosPerMilli;
@@ -41,42 +43,7 @@ double AutomaticThreshold(const proto::RebalanceRecord& record) {
                                                   : kAutomaticThresholdPercent;
 }
 
-int MinuteOfDay(int64_t wall_ns) {
-  const std::time_t seconds = wall_ns / kNanosPerSecond;
-  std::tm local{};
-  localtime_r(&seconds, &local);
-  return local.tm_hour * 60 + local.tm_min;
-}
-
-bool ParseWindow(const std::string& window, int* from, int* to) {
-  int from_hour = 0, from_minute = 0, to_hour = 0, to_minute = 0, length = 0;
-  if (std::sscanf(window.c_str(), "%2d:%2d-%2d:%2d%n", &from_hour, &from_minute, &to_hour, &to_minute,
-                  &length) != 4 ||
-      static_cast<size_t>(length) != window.size()) {
-    return false;
-  }
-  const auto valid = [](int hour, int minute) {
-    return hour >= 0 && hour < 24 && minute >= 0 && minute < 60;
-  };
-  if (!valid(from_hour, from_minute) || !valid(to_hour, to_minute)) return false;
-  *from = from_hour * 60 + from_minute;
-  *to = to_hour * 60 + to_minute;
-  return true;
-}
-
 }  // namespace
-
-Status CheckWindow(const std::string& window) {
-  int from = 0, to = 0;
-  if (window.empty() || ParseWindow(window, &from, &to)) return Status::Ok();
-  return {StatusCode::kInvalidArgument, "'" + window + "' is no window; for example 22:00-06:00"};
-}
-
-bool InWindow(const std::string& window, int minute) {
-  int from = 0, to = 0;
-  if (window.empty() || !ParseWindow(window, &from, &to) || from == to) return true;
-  return from < to ? minute >= from && minute < to : minute >= from || minute < to;
-}
 
 proto::RebalanceRecord& Rebalancer::Record() {
   if (!record_) {
@@ -97,6 +64,7 @@ void Rebalancer::Save() {
 void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double threshold,
                        uint64_t planned_bytes, const std::string& by) {
   proto::RebalanceRecord& record = Record();
+  if (record.state() == "running") NotePastRun("replaced by a new plan");
   record.set_state("running");
   record.set_by_hand(by_hand);
   *record.mutable_scope() = scope;
@@ -107,9 +75,13 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
   record.set_moved_chunks(0);
   record.set_moved_bytes(0);
   record.set_planned_bytes(planned_bytes);
+  record.clear_servers();
   meter_ = {};
+  rate_ = {};
+  absences_ = {};
   disks_ = {};
   loop_.reset();
+  absences_.Update(Scope().Servers(deps_.servers), deps_.servers, deps_.time.now(), record.mutable_servers());
   Save();
   const std::string limit = Scope().Text(deps_.meta);
   deps_.events.Add(Severity::kInfo, "rebalance.started",
@@ -119,8 +91,23 @@ void Rebalancer::Start(bool by_hand, const proto::RebalanceScope& scope, double 
                    {.by = by});
 }
 
+void Rebalancer::NotePastRun(const std::string& result) {
+  proto::RebalanceRecord& record = Record();
+  if (record.past_size() >= kMostPastRuns) record.mutable_past()->erase(record.past().begin());
+  proto::PastRebalancing& run = *record.add_past();
+  run.set_number(record.number());
+  run.set_started_unix_seconds(record.started().seconds());
+  run.set_ended_unix_seconds(deps_.time.TimeNow().seconds());
+  run.set_by_hand(record.by_hand());
+  run.set_moved_chunks(record.moved_chunks());
+  run.set_moved_bytes(record.moved_bytes());
+  run.set_spread_percent(BalanceModel(Scope().Servers(deps_.servers), 0).SpreadPercent());
+  run.set_result(EscapeInvalidUtf8(result));
+}
+
 void Rebalancer::Finish(const std::string& how, const std::string& by) {
   proto::RebalanceRecord& record = Record();
+  if (record.has_started()) NotePastRun(how);
   record.set_state("idle");
   Save();
   deps_.events.Add(Severity::kInfo, "rebalance.finished",
@@ -172,6 +159,7 @@ Status Rebalancer::Change(const proto::RebalanceRequest& request, uint64_t plann
       return Status::Ok();
   }
   meter_ = {};  // the speed so far says nothing about the new settings
+  rate_ = {};
   Save();
   deps_.events.Add(Severity::kInfo, "rebalance.changed",
                    "rebalancing is " + record.state() + ", " + RateLimitText(record) +
@@ -190,7 +178,7 @@ void Rebalancer::FillStatus(proto::RebalanceStatus* status) {
   status->set_automatic_threshold_percent(AutomaticThreshold(record));
   status->set_bytes_per_second(record.bytes_per_second());
   if (record.state() == "running") {
-    status->set_effective_bytes_per_second(record.bytes_per_second() != 0 ? pace_.bytes_per_second : static_cast<uint64_t>(meter_.per_second()));
+    status->set_effective_bytes_per_second(rate_.per_second());
     proto::JobProgress* progress = status->mutable_progress();
     progress->set_kind("rebalance");
     progress->set_unit("bytes");
@@ -209,7 +197,8 @@ void Rebalancer::FillStatus(proto::RebalanceStatus* status) {
   status->set_moves_running(running_);
   status->set_moved_chunks(record.moved_chunks());
   status->set_moved_bytes(record.moved_bytes());
-  status->set_planned_bytes(record.planned_bytes());
+  status->set_planned_bytes(std::max(record.planned_bytes(), record.moved_bytes()));
+  *status->mutable_past() = record.past();
   status->set_scope(Scope().Text(deps_.meta));
   status->set_spread_percent(BalanceModel(Scope().Servers(deps_.servers), 0).SpreadPercent());
   status->set_started_unix_ms(static_cast<uint64_t>(record.started().seconds()) * 1000);
@@ -223,6 +212,8 @@ std::string Rebalancer::Hindered() {
   // Where only room is missing, moves make it; where a server or a copy is missing for good, to wait for the repair would be for ever, too.
   if (repair.below_policy > repair.stuck)
     return std::to_string(repair.below_policy - repair.stuck) + " chunks have too few copies: their repair comes first";
+  if (deps_.readmissions.busy())
+    return "a server that has returned is taking back its replicas, which needs no copying";
   if (!InWindow(Record().window(), MinuteOfDay(deps_.time.wall())))
     return "outside of the window " + Record().window();
   return {};
@@ -297,47 +288,87 @@ void Rebalancer::ConsiderAutomatic() {
 }
 
 void Rebalancer::YieldToClients() {
-  ForegroundLoad load;
-  std::string slowest;
-  for (const auto& [id, server] : deps_.servers.all()) {
-    if (!server.up) continue;
-    load.busy = std::max(load.busy, server.load);
-    const LatencyWatch::Slowdown slowdown = server.latency.Now();
-    if (slowdown.times <= load.slowdown) continue;
-    load.slowdown = slowdown.times;
-    slowest = ToString(id) + ": " + slowdown.text;
-  }
+  const ForegroundLoad load = LoadOfClients(deps_.servers);
   const uint64_t limit = Record().bytes_per_second();
-  if (limit == 0 && !ClientsAreServed(deps_.servers)) load = {};  // it is that of the moves themselves
   const uint64_t rate = governor_.Update(limit, load, deps_.time.now());
   pace_ = {.bytes_per_second = limit == 0 ? 0 : std::max<uint64_t>(rate, 1), .small_share = limit == 0 ? MoveGovernor::Share(load) : 1};
   yielding_.clear();
   if (MoveGovernor::Share(load) < 1) {
-    yielding_ = "it yields to clients (" + (slowest.empty() ? std::string() : "at " + slowest + "; ") +
+    yielding_ = "it yields to clients (" +
+                (load.slowest.empty() ? std::string() : "at " + load.slowest + "; ") +
                 "the busiest server's load is " + std::to_string(load.busy / 10) + " %)";
   }
 }
 
-void Rebalancer::Run() {
-  meter_.Update(deps_.time.now(), Record().planned_bytes() - std::min(Record().planned_bytes(), Record().moved_bytes()));
-  YieldToClients();
-  if (std::string hindrance = Hindered(); !hindrance.empty()) {
-    yielding_ = std::move(hindrance);
+void Rebalancer::Measure(bool waits) {
+  proto::RebalanceRecord& record = Record();
+  if (const std::optional<uint64_t> between_servers = loop_ ? loop_->BytesLeft() : std::nullopt) {
+    const uint64_t within_servers = DiskWorkOf(Scope(), deps_.servers, record.threshold_percent()).bytes;
+    const uint64_t total = record.moved_bytes() + moving_bytes_ + *between_servers + within_servers;
+    // The share of a server that is away is still to come.
+    record.set_planned_bytes(absences_.awaited().empty() ? total : std::max(total, record.planned_bytes()));
+  }
+  if (waits) {
+    meter_ = {};
+    rate_ = {};
     return;
   }
-  if (!loop_) loop_.emplace(deps_.meta, deps_.servers, ledger_, Scope(), Record().threshold_percent());
-  loop_->Update(deps_.time.now(), running_ == 0 && family_moves_.empty() && ledger_.all_reported());
-  disks_ = DiskWorkOf(Scope(), deps_.servers, Record().threshold_percent());
+  meter_.Update(deps_.time.now(),
+                record.planned_bytes() - std::min(record.planned_bytes(), record.moved_bytes()));
+  rate_.Update(deps_.time.now(), record.moved_bytes());
+}
+
+std::string Rebalancer::Stalled() {
+  if (rate_.still_ns() < kStallNanos || (Record().bytes_per_second() != 0 && !governor_.MayStart()))
+    return {};
+  const std::string still =
+      "nothing has moved for " + std::to_string(rate_.still_ns() / kNanosPerSecond) + " s: ";
+  if (running_ != 0) return still + std::to_string(running_) + " copies are still under way";
+  if (loop_->model() == nullptr) return still + "it waits for servers to even out their own disks";
+  if (without_slot_) return still + "repair or drains take all slots for copies";
+  return still + (loop_->model()->Source() ? "it is looking for chunks that may move"
+                                           : "it waits for the servers' reports");
+}
+
+void Rebalancer::Run() {
+  YieldToClients();
+  const int known = Record().servers_size();
+  absences_.Update(Scope().Servers(deps_.servers), deps_.servers, deps_.time.now(),
+                   Record().mutable_servers());
+  dirty_ |= Record().servers_size() != known;
+  const std::string hindrance = Hindered();
+  // A verdict from the time of a wait is out of date after it.
+  const std::string waits_for = (hindrance.empty() ? "" : "hindered; ") + absences_.awaited();
+  if (std::exchange(waited_for_, waits_for) != waits_for && loop_ && loop_->model() == nullptr) loop_.reset();
+  if (!loop_ && deps_.repair.settled())
+    loop_.emplace(deps_.meta, deps_.servers, ledger_, Scope(), Record().threshold_percent());
+  if (loop_)
+    loop_->Update(deps_.time.now(),
+                  hindrance.empty() && running_ == 0 && family_moves_.empty() && ledger_.all_reported());
+  if (hindrance.empty()) disks_ = DiskWorkOf(Scope(), deps_.servers, Record().threshold_percent());
   StartMoves();
-  if (loop_->model() == nullptr && BalancingDisks() == 0) {
-    const std::string limit = LimitedBy();
-    futile_.reset();
-    if (!limit.empty() && !Record().by_hand() && Record().moved_chunks() == 0) {
-      futile_.emplace(Scope().Servers(deps_.servers), 0);
-      futile_until_ns_ = deps_.time.now() + kFutilePeriodNanos;
-    }
-    Finish(limit.empty() ? "balanced" : "as even as it gets, because " + limit);
+  const bool at_goal = hindrance.empty() && loop_->model() == nullptr && BalancingDisks() == 0;
+  Measure(at_goal || !hindrance.empty());
+  if (at_goal && absences_.awaited().empty()) return FinishAtGoal();
+  if (!hindrance.empty()) {
+    yielding_ = hindrance;
+  } else if (std::string stalled = Stalled(); !stalled.empty()) {
+    yielding_ = std::move(stalled);
   }
+  if (!absences_.awaited().empty())
+    yielding_ += (yielding_.empty() ? "it waits for " : "; it also waits for ") + absences_.awaited();
+}
+
+void Rebalancer::FinishAtGoal() {
+  std::string limit = LimitedBy();
+  futile_.reset();
+  if (!limit.empty() && !Record().by_hand() && Record().moved_chunks() == 0) {
+    futile_.emplace(Scope().Servers(deps_.servers), 0);
+    futile_until_ns_ = deps_.time.now() + kFutilePeriodNanos;
+  }
+  if (!absences_.all().empty())
+    limit = "it ended without " + absences_.all() + (limit.empty() ? "" : "; and " + limit);
+  Finish(limit.empty() ? "balanced" : "as even as it gets, because " + limit);
 }
 
 RepairManager::MoveStart Rebalancer::StartMove(const Move& move) {
@@ -348,6 +379,7 @@ RepairManager::MoveStart Rebalancer::StartMove(const Move& move) {
   const std::string reason = "rebalancing: " + ToString(move.from) + " is fuller than " + ToString(move.to);
   const auto started = deps_.repair.Move(move.chunk, move.from, move.to, reason, pace_, done);
   if (started == RepairManager::MoveStart::kStarted) ++running_;
+  without_slot_ = started == RepairManager::MoveStart::kNoPlace;
   return started;
 }
 
@@ -362,6 +394,7 @@ void Rebalancer::EndMove(const Move& move, bool moved) {
     deps_.pipeline.Write([&](MetaTxn* txn) { DropFamilyMove(txn, move.family); });
   }
   ledger_.End(move.from, move.to, move.bytes, deps_.time.now());
+  moving_bytes_ -= move.bytes;
   if (moved) {
     // At the end of the round, so that the slots of a whole batch form a batch again. Failures wait for the next tick.
     StartMovesAt(deps_.time.now());
@@ -383,8 +416,11 @@ void Rebalancer::StartMovesAt(int64_t when_ns) {
 }
 
 void Rebalancer::StartMoves() {
-  const bool may_move = Record().state() == "running" && loop_ && loop_->model() != nullptr && Hindered().empty();
-  for (const int64_t until_ns = deps_.time.clock().NowNanos() + kSurveySliceNanos; may_move && followers_.empty() && loop_->Survey();) {
+  const bool may_survey =
+      Record().state() == "running" && loop_ && loop_->model() != nullptr && !deps_.time.overloaded();
+  const bool may_move = may_survey && Hindered().empty();
+  for (const int64_t until_ns = deps_.time.clock().NowNanos() + kSurveySliceNanos;
+       may_survey && followers_.empty() && loop_->Survey();) {
     if (deps_.timers.RoundIsSpent() || deps_.time.clock().NowNanos() >= until_ns) return StartMovesAt(until_ns + kSurveySliceNanos);
   }
   const size_t before = running_;
@@ -444,6 +480,7 @@ bool Rebalancer::TryNextChunk() {
       for (size_t i = 1; i < group.chunks.size(); ++i) followers_.push_back({group.chunks[i], *source, *target, 0, family});
       model.Move(*source, *target, group.bytes);
       ledger_.Begin(*source, *target, group.bytes);
+      moving_bytes_ += group.bytes;
       if (limited) governor_.Charge(group.bytes);
     }
   }

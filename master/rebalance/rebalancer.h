@@ -16,13 +16,16 @@
 
 #include "common/ids.h"
 #include "common/status.h"
+#include "master/rebalance/absences.h"
 #include "master/rebalance/balance_loop.h"
 #include "master/rebalance/disk_work.h"
 #include "master/rebalance/move_finder.h"
+#include "master/rebalance/rate_meter.h"
 #include "master/rebalance/rebalance_planner.h"
 #include "master/rebalance/rebalance_preview.h"
 #include "master/rebalance/rebalance_scope.h"
 #include "master/repair/job_meter.h"
+#include "master/repair/move_governor.h"
 #include "master/repair/repair_manager.h"
 #include "master/servers/server_registry.h"
 #include "master/store/meta_store.h"
@@ -33,6 +36,7 @@ namespace cairn::master {
 
 class CommitPipeline;
 class EventLog;
+class Readmissions;
 class RoundClock;
 
 inline constexpr double kAutomaticThresholdPercent = 10;
@@ -48,6 +52,7 @@ class Rebalancer {
     EventLog& events;
     const ServerRegistry& servers;
     RepairManager& repair;
+    const Readmissions& readmissions;
   };
 
   explicit Rebalancer(const Deps& deps) : deps_(deps) {}
@@ -67,9 +72,15 @@ class Rebalancer {
              const std::string& by);
   BalanceScope Scope() { return BalanceScope(Record().scope()); }
   void Finish(const std::string& how, const std::string& by = "");
+  void NotePastRun(const std::string& result);
   void ConsiderAutomatic();
   void Run();
   void YieldToClients();
+  // Brings the total, the rate and the time left up to date.
+  void Measure(bool waits);
+  // Empty unless nothing has moved for a while.
+  std::string Stalled();
+  void FinishAtGoal();
   void ResumeFamilies();
   // The servers that have not finished with their disks.
   size_t BalancingDisks();
@@ -103,9 +114,14 @@ class Rebalancer {
   MoveGovernor governor_;
   bool armed_ = false;          // a timer will call StartMoves
   JobMeter meter_;
+  RateMeter rate_;
+  Absences absences_;
+  std::string waited_for_;                   // the last hindrance or absence, while the loop cannot end
+  uint64_t moving_bytes_ = 0;                // begun, and not ended
+  bool without_slot_ = false;                // the last move that was tried found none
   std::deque<Move> followers_;  // the rest of one MoveGroup
   std::map<uint64_t, size_t> family_moves_;  // that have not ended; meanwhile the family forms no new group
-  RepairManager::MovePace pace_;
+  RepairManager::MoveOptions pace_;
   std::string yielding_;
   size_t running_ = 0;
   int64_t next_ns_ = 0;
@@ -116,10 +132,5 @@ class Rebalancer {
   int64_t next_save_ns_ = 0;
   bool dirty_ = false;
 };
-
-// "22:00-06:00"; kInvalidArgument with what is expected.
-Status CheckWindow(const std::string& window);
-// Whether `minute` of the day (0..1439) is inside; an empty window is always.
-bool InWindow(const std::string& window, int minute);
 
 }  // namespace cairn::master

@@ -7,6 +7,7 @@
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/forgotten_writes.h"
 #include "master/chunks/reconfigurations.h"
+#include "master/repair/move_governor.h"
 #include "master/repair/replica_audit.h"
 #include "master/repair/stripes.h"
 #include "master/runtime/options.h"
@@ -34,6 +35,20 @@ bool IsMove(const RepairPlan& plan, const ChunkFacts& facts) {
 }
 
 }  // namespace
+
+// Of several drains, the one that is held back least goes first. The other members stay for now.
+void ChunkAssessor::ChooseDrain(ChunkFacts* facts) const {
+  const auto delay = [this](const MemberFacts& member) {
+    if (!member.leaving) return 3;
+    const proto::DrainPace& pace = deps_.servers.Find(member.server)->drain_pace;
+    return IsPaused(pace, deps_.time.wall()) ? 2 : HasLimits(pace) ? 1 : 0;
+  };
+  const auto first = std::ranges::min_element(facts->members, {}, delay);
+  if (first == facts->members.end() || !first->leaving) return;
+  if (delay(*first) != 0) facts->paced_by = first->server;
+  for (MemberFacts& member : facts->members)
+    member.leaving = member.leaving && (&member == &*first || delay(member) == 0);
+}
 
 MemberFacts ChunkAssessor::FactsOfMember(ChunkId chunk, const proto::ChunkRecord& record, ServerId id) const {
   const RepairAttempts::Failure* tried = attempts_.Find(chunk);
@@ -94,6 +109,7 @@ ChunkFacts ChunkAssessor::FactsOf(ChunkId chunk, const proto::ChunkRecord& recor
   }
   for (const uint32_t member : record.members())
     facts.members.push_back(FactsOfMember(chunk, record, ServerId(member)));
+  ChooseDrain(&facts);
   facts.was_whole = facts.members.size() >= record.replicas();
   facts.seal_is_last = deps_.forgotten.SealIsLast(chunk, record);
   for (const auto& [server, stamp] : deps_.evidence.Spares(chunk)) {
@@ -138,8 +154,11 @@ bool ChunkAssessor::HasRoomForMove(ServerId target, const ChunkFacts& facts) con
 RepairPlan ChunkAssessor::PlanWithinRoom(const ChunkFacts& facts,
                                          std::vector<PlacementServer>* servers) const {
   RepairPlan plan = PlanAmong(facts, *servers, facts.chunk.value());
-  if (!IsMove(plan, facts) || (facts.family == 0 && HasRoomForMove(plan.target, facts))) return plan;
+  if (!IsMove(plan, facts)) return plan;
+  const bool gives_way = facts.storage_class.empty() && deps_.room.class_pressure().high();
+  if (facts.family == 0 && !gives_way && HasRoomForMove(plan.target, facts)) return plan;
   for (PlacementServer& server : *servers) server.full = server.full || !HasRoomForMove(server.server, facts);
+  if (gives_way) deps_.room.class_pressure().SpareNeededRoom(servers);
   plan = PlanAmong(facts, *servers, facts.chunk.value());
   if (plan.action == RepairAction::kWait) {
     plan.reason += "; it waits for room, because what is left is kept for writes";
@@ -188,6 +207,14 @@ RepairPlan ChunkAssessor::PlanOf(const ChunkFacts& facts) const {
     const RepairPlan instead = PlanOf(warm);
     // Not a move back from the cold class, which the next plan would undo.
     if (instead.target && !instead.wish) return instead;
+  }
+  if (plan.stuck && !plan.wish && !facts.storage_class.empty() && ClassIsFull(servers)) {
+    // A lost copy spills onto another class, as a write does.
+    ChunkFacts anywhere = facts;
+    anywhere.storage_class.clear();
+    anywhere.warm_class.reset();
+    const RepairPlan instead = PlanOf(anywhere);
+    if (instead.target && !IsMove(instead, facts)) return instead;
   }
   if (facts.family == 0 || (plan.action != RepairAction::kReplace && plan.action != RepairAction::kCopySpare))
     return plan;

@@ -58,6 +58,7 @@ class ChunkAssessor {
 
  private:
   MemberFacts FactsOfMember(ChunkId chunk, const proto::ChunkRecord& record, ServerId id) const;
+  void ChooseDrain(ChunkFacts* facts) const;
   RepairPlan PlanAmong(const ChunkFacts& facts, const std::vector<PlacementServer>& servers,
                        uint64_t seed) const;
   std::vector<PlacementServer> Targets(const ChunkFacts& facts) const;

@@ -124,6 +124,7 @@ void RepairManager::StartScan() { scanner_.Scan(ServerId{}); }
 
 void RepairManager::Tick() {
   steps_.Tick();
+  paces_.Tick();
   const bool held = !hold_.over();
   if (!hold_.Over(deps_.time.now(), CountServers(deps_.servers).away)) return;
   if (held) {  // who is missing since the master started never went down
@@ -236,7 +237,26 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
     writers_.EndLowering(chunk);
     return;
   }
+  if (plan.wish && plan.action != RepairAction::kWait && plan.action != RepairAction::kConfigure)
+    return ScheduleMove(facts, *record, plan, may_start);
   Schedule(chunk, *record, plan, RepairQueue::RankOf(plan, facts), may_start);
+}
+
+void RepairManager::ScheduleMove(const ChunkFacts& facts, const proto::ChunkRecord& record, RepairPlan plan,
+                                 bool may_start) {
+  const ChunkId chunk = facts.chunk;
+  plan.job = std::ranges::any_of(facts.members, &MemberFacts::leaving) ? "drain" : "policy";
+  if (!facts.paced_by) return Schedule(chunk, record, plan, RepairQueue::RankOf(plan, facts), may_start);
+  const bool writer_waits = !facts.open && Lowering(chunk);
+  if (!writer_waits && !paces_.MayStart(facts.paced_by)) {
+    queue_.Remove(chunk);
+    queue_.Add(chunk, RepairQueue::kPaced, std::max(deps_.time.now(), attempts_.PauseOf(chunk)));
+    return queue_.Park(chunk, facts.paced_by, 0);
+  }
+  if (!writer_waits)
+    plan.bytes_per_second = RepairSteps::RateOfCopy(paces_.Rate(facts.paced_by), record.length());
+  Schedule(chunk, record, plan, RepairQueue::kPaced, may_start);
+  if (Busy(chunk)) paces_.Charge(facts.paced_by, facts.bytes);
 }
 
 void RepairManager::Schedule(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, uint32_t rank, bool may_start) {
@@ -310,7 +330,9 @@ bool RepairManager::IsShed(ChunkId chunk) const {
 void RepairManager::Pump() {
   if (pumping_ || !hold_.over()) return;
   pumping_ = true;
-  const auto has_room = [this](ServerId server, uint32_t weight) { return steps_.limits().HasRoom(server, weight); };
+  const auto has_room = [this](ServerId server, uint32_t weight) {
+    return weight == 0 ? paces_.MayStart(server) : steps_.limits().HasRoom(server, weight);
+  };
   const size_t running = steps_.running();
   for (size_t tried = 0; tried < kTriesPerPump && steps_.limits().HasRoom();) {
     const std::vector<ChunkId> due = queue_.Due(deps_.time.now(), kDuePerPump, has_room);
@@ -351,6 +373,8 @@ std::string RepairManager::NextAttempt(ChunkId chunk) {
   if (!when) return "";
   auto record = ChunkRecordOf(deps_.meta, chunk);
   const std::string reason = record ? PlanOf(chunk, *record).reason : "";
+  if (record && queue_.Rank(chunk) == RepairQueue::kPaced)
+    return "when the drain's rate and window allow it: " + reason;
   return (*when <= deps_.time.now() ? std::string("as soon as a repair slot is free")
                                     : "in " + FormatSeconds(*when - deps_.time.now())) +
          (reason.empty() ? "" : ": " + reason);

@@ -18,6 +18,7 @@
 
 #include "common/ids.h"
 #include "common/replication/types.h"
+#include "master/repair/drain_paces.h"
 #include "master/repair/last_copy_search.h"
 #include "master/repair/outage_hold.h"
 #include "master/repair/repair_backlog.h"
@@ -80,12 +81,12 @@ class RepairManager {
   void OnSealed(ChunkId chunk);
   bool Lowering(ChunkId chunk) const { return writers_.Lowering(chunk); }
 
-  using MovePace = RepairSteps::MovePace;
+  using MoveOptions = RepairSteps::MoveOptions;
   using MoveStart = RepairSteps::MoveStart;
   // Moves one copy of a healthy sealed chunk, copy first (rebalancing). `done` is called once, later, when kStarted.
-  MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, const MovePace& pace,
-                 std::function<void(bool)> done) {
-    return steps_.Move(chunk, from, to, reason, pace, std::move(done));
+  MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason,
+                 const MoveOptions& options, std::function<void(bool)> done) {
+    return steps_.Move(chunk, from, to, reason, options, std::move(done));
   }
   // To the members whose disks differ.
   void TellClasses(ChunkId chunk, const proto::ChunkRecord& record);
@@ -102,6 +103,7 @@ class RepairManager {
   // Evaluates some of the chunks that changed, out of turn. True if the counters now include all of them.
   bool CountChanges();
   CopySpeed copy_speed() const { return steps_.copy_speed(); }
+  std::vector<proto::CopyFlow> Flows() const { return steps_.Flows(); }
   // In id order, the chunks that may be lost; fewer than `limit` only at the end. That is every chunk until the term's first scan and
   // those of the servers that are down have ended.
   std::vector<ChunkId> PossibleLosses(ChunkId after, size_t limit) const;
@@ -153,6 +155,9 @@ class RepairManager {
   void Pump();
   void PumpAt(int64_t when_ns);
   void Evaluate(ChunkId chunk, bool may_start);
+  // As Schedule, within the limits of the drain that asks for it.
+  void ScheduleMove(const ChunkFacts& facts, const proto::ChunkRecord& record, RepairPlan plan,
+                    bool may_start);
   // Starts the plan, or queues the chunk.
   void Schedule(ChunkId chunk, const proto::ChunkRecord& record, const RepairPlan& plan, uint32_t rank, bool may_start);
   bool ResumeProcedure(ChunkId chunk, const proto::ChunkRecord& record);
@@ -163,6 +168,7 @@ class RepairManager {
   RepairStats stats_;
   RepairAttempts attempts_;
   CopyPeers peers_;
+  DrainPaces paces_{deps_.time, deps_.servers};
   ChunkAssessor assessor_;
   RepairSteps steps_;
   RepairWriters writers_;

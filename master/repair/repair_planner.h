@@ -76,6 +76,7 @@ struct ChunkFacts {
   Levels attainable = 0;  // where no domain needs to have more fragments than may be lost
   uint64_t bytes = 0;     // of one copy
   bool was_whole = false;  // it has as many members as its own N, whatever the policy has become
+  ServerId paced_by = {};  // the member that leaves next, if its drain has limits
 };
 
 enum class RepairAction : uint8_t {
@@ -103,6 +104,10 @@ struct RepairPlan {
   uint64_t bytes_per_second = 0;  // of this copy; 0: no limit of its own
   bool coded = false;
   uint32_t position = 0;          // of the fragment that `target` gets, in place of its holder
+  // The planner leaves these as they are.
+  std::string_view job = "repair";  // CopyFlow.kind
+  bool present = false;             // as in RepairSteps::MoveOptions
+  Stamp same_bytes = {};
 };
 
 struct RepairOptions {
@@ -125,6 +130,8 @@ class RepairQueue {
  public:
   static constexpr uint32_t kStuck = 30'000;  // ranks from here on: no time is known at which it can go on
   static constexpr uint32_t kWaits = 20'000;  // ranks from here on: not to be tried
+  static constexpr uint32_t kPaced =
+      15'000;  // from here on: of a drain with limits, which must not crowd out other moves
   static constexpr uint32_t kWishes = 10'000;  // from here on: no copy is missing
   static constexpr uint32_t kSafe = 5;         // from here on: two copies and a quorum, or more copies
 
@@ -142,7 +149,8 @@ class RepairQueue {
   uint32_t Rank(ChunkId chunk) const { return Contains(chunk) ? entries_.at(chunk).rank : kWaits; }
   // Whether one more chunk of this rank would be kept.
   bool Admits(uint32_t rank) const { return entries_.size() < capacity_ || rank < by_rank_.rbegin()->first.first; }
-  // The chunk takes `weight` places (RepairLimits) at `server`, which has not got them: Due passes it over until has_room says otherwise.
+  // The chunk takes `weight` places (RepairLimits) at `server`, which has not got them: Due passes it over
+  // until has_room says otherwise. With a weight of 0 it waits for the pace of that server's drain instead.
   void Park(ChunkId chunk, ServerId server, uint32_t weight);
   // The most urgent chunks whose time has come; they stay queued until Remove or Add.
   using HasRoom = std::function<bool(ServerId server, uint32_t weight)>;

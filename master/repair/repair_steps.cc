@@ -167,6 +167,34 @@ CopySpeed RepairSteps::copy_speed() const {
   return speed;
 }
 
+std::vector<proto::CopyFlow> RepairSteps::Flows() const {
+  constexpr size_t kMostFlows = 20;
+  std::map<std::tuple<std::string_view, ServerId, ServerId>, ChunkCount> groups;
+  for (const auto& [chunk, copy] : copies_) {
+    ChunkCount& count = groups[{copy.kind, copy.places.servers.back(), copy.places.servers.front()}];
+    ++count.chunks;
+    count.bytes += copy.bytes;
+  }
+  std::vector<proto::CopyFlow> flows;
+  for (const auto& [group, count] : groups) {
+    proto::CopyFlow& flow = flows.emplace_back();
+    flow.set_kind(std::string(std::get<0>(group)));
+    flow.set_source(std::get<1>(group).value());
+    flow.set_target(std::get<2>(group).value());
+    flow.set_chunks(count.chunks);
+    flow.set_bytes(count.bytes);
+  }
+  std::ranges::stable_sort(flows, std::greater(), &proto::CopyFlow::bytes);
+  flows.resize(std::min(flows.size(), kMostFlows));
+  return flows;
+}
+
+// A rate of its own would keep a small chunk out of batches.
+uint64_t RepairSteps::RateOfCopy(uint64_t job_bytes_per_second, uint64_t length) {
+  if (job_bytes_per_second == 0 || length <= kSmallChunkBytes) return 0;
+  return std::max(job_bytes_per_second, length / kLongestMoveSeconds + 1);
+}
+
 bool RepairSteps::Preserve(ChunkId chunk, const proto::ChunkRecord& record) {
   const ReconfigureOp* procedure = deps_.reconfigurations.Running(chunk);
   if (procedure == nullptr || deps_.time.now() < loop_.attempts.PauseOf(chunk)) return false;
@@ -221,24 +249,25 @@ bool RepairSteps::Execute(ChunkId chunk, const proto::ChunkRecord& record, const
   return true;
 }
 
-RepairSteps::MoveStart RepairSteps::Move(ChunkId chunk, ServerId from, ServerId to,
-                                             const std::string& reason, const MovePace& pace,
-                                             std::function<void(bool)> done) {
+RepairSteps::MoveStart RepairSteps::Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason,
+                                         const MoveOptions& options, std::function<void(bool)> done) {
   auto record = ChunkRecordOf(deps_.meta, chunk);
   if (!record || busy_.Contains(chunk) || record->pending_epoch() != 0 ||
       deps_.reconfigurations.AtWork(chunk) || loop_.attempts.targets().Waiting(to, deps_.time.now()) != nullptr || loop_.peers.Hung(to)) {
     return MoveStart::kNotNow;
   }
   const ChunkFacts facts = loop_.assessor.FactsOf(chunk, *record);
-  if (!loop_.assessor.HasRoomForMove(to, facts) || loop_.assessor.PlanOf(facts).action != RepairAction::kNothing) return MoveStart::kNotNow;
+  if (!options.present && !loop_.assessor.HasRoomForMove(to, facts)) return MoveStart::kNotNow;
+  if (loop_.assessor.PlanOf(facts).action != RepairAction::kNothing) return MoveStart::kNotNow;
   RepairPlan plan;
   plan.action = RepairAction::kReplace;
   plan.wish = true;
   plan.target = to;
   plan.reason = reason;
-  const bool small = record->length() <= kSmallChunkBytes;  // a rate of its own would keep it out of batches
-  if (!small && pace.bytes_per_second != 0)
-    plan.bytes_per_second = std::max<uint64_t>(pace.bytes_per_second, record->length() / kLongestMoveSeconds + 1);
+  plan.job = options.present ? "return" : "rebalance";
+  plan.present = options.present;
+  plan.same_bytes = options.same_bytes;
+  plan.bytes_per_second = RateOfCopy(options.bytes_per_second, record->length());
   plan.write_quorum = record->write_quorum();
   for (uint32_t member : record->members()) {
     plan.sources.push_back(ServerId(member));
@@ -249,7 +278,9 @@ RepairSteps::MoveStart RepairSteps::Move(ChunkId chunk, ServerId from, ServerId 
   plan.position = PositionOf(StoredIdAt(chunk, *record, from));
   plan.valid_copies = static_cast<uint32_t>(plan.sources.size());
   const Places places = PlacesFor(plan, record->length());
-  if (!limits_.HasRoom() || limits_.Full(places.servers, places.weight) || (small && limits_.Taken(to) > pace.small_share * limits_.Limit(to)))
+  const bool small = record->length() <= kSmallChunkBytes;
+  if (!limits_.HasRoom() || limits_.Full(places.servers, places.weight) ||
+      (small && limits_.Taken(to) > options.small_share * limits_.Limit(to)))
     return MoveStart::kNoPlace;
   if (!Execute(chunk, *record, plan)) return MoveStart::kNotNow;
   move_done_[chunk] = std::move(done);
@@ -267,9 +298,13 @@ void RepairSteps::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, co
   *sync->mutable_base() = record.sealed();
   sync->set_length(record.length());
   if (record.has_lineage()) *sync->mutable_lineage() = record.lineage();
+  if (plan.same_bytes != Stamp{}) *sync->mutable_same_bytes() = ToProto(plan.same_bytes);
   loop_.assessor.OnCopyStarted(record, plan.target);
   const bool awaited = places.limits == nullptr;
-  const uint64_t limit = awaited ? 0 : deps_.options.repair_bytes_per_second;
+  // The limit is that of a whole slot, which several smaller copies share.
+  const uint64_t of_slot = awaited ? 0 : deps_.options.repair_bytes_per_second;
+  const uint64_t limit =
+      of_slot == 0 ? 0 : std::max<uint64_t>(1, of_slot / (RepairLimits::kFull / places.weight));
   sync->set_rate_bytes_per_s(limit == 0 || plan.bytes_per_second == 0 ? std::max(limit, plan.bytes_per_second)
                                                                       : std::min(limit, plan.bytes_per_second));
   const bool endangered = plan.valid_copies <= MembersToRead(record) && !plan.wish;
@@ -295,10 +330,14 @@ void RepairSteps::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, co
     }
     command = std::move(fetch);
   }
-  const uint64_t room = StoredBytesPerMember(record);
+  const uint64_t room = plan.present ? 0 : StoredBytesPerMember(record);
   deps_.room.BeginCopy(plan.target, room);
-  if (const ServerInfo* target = deps_.servers.Find(plan.target); target->mixed)
-    deps_.commander.TellClass(target, plan.coded ? FragmentId(chunk, plan.position) : chunk, loop_.assessor.FactsOf(chunk, record).storage_class);
+  if (const ServerInfo* target = deps_.servers.Find(plan.target); target->mixed) {
+    std::string tag = loop_.assessor.FactsOf(chunk, record).storage_class;
+    if (tag.empty() && plan.wish && !plan.present)
+      tag = deps_.room.class_pressure().LeastNeededTag(plan.target);
+    deps_.commander.TellClass(target, plan.coded ? FragmentId(chunk, plan.position) : chunk, tag);
+  }
   const uint64_t call = deps_.commander.Send(
       plan.target, std::move(command), deadline_ns,
       [this, chunk, plan, room, sealed = FromProto(record.sealed())](const CommandOutcome& outcome) {
@@ -309,7 +348,7 @@ void RepairSteps::SyncMember(ChunkId chunk, const proto::ChunkRecord& record, co
           copy.bytes <= kSmallChunkBytes ? speed_.CountSmall() : speed_.CountLarge(outcome.bytes_transferred);
         OnCopied(chunk, sealed, plan, copy.places, outcome);
       });
-  copies_[chunk] = {call, record.length(), places, own_rate};
+  copies_[chunk] = {call, record.length(), places, own_rate || plan.present, plan.job};
 }
 
 void RepairSteps::OnCopied(ChunkId chunk, Stamp stamp, const RepairPlan& plan, const Places& places, const CommandOutcome& outcome) {

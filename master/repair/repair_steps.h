@@ -14,6 +14,7 @@
 #include "master/repair/chunk_assessor.h"
 #include "master/repair/copy_speed.h"
 #include "master/repair/repair_stats.h"
+#include "proto/cairn/admin.pb.h"
 
 namespace cairn::master {
 
@@ -67,10 +68,12 @@ class RepairSteps {
     std::function<void()> pump;
     std::function<void()> pump_soon;
   };
-  struct MovePace {
+  struct MoveOptions {
     // The rate for copying a large chunk, unless that would take minutes; 0: its chunkservers pace it.
     uint64_t bytes_per_second = 0;
     double small_share = 1;  // of the target's slots, which small chunks may fill
+    bool present = false;    // the target has a copy already, so it needs no room
+    Stamp same_bytes = {};   // as in SyncCommand
   };
   enum class MoveStart : uint8_t { kStarted, kNotNow, kNoPlace };
   enum class Waiter : uint8_t {
@@ -88,8 +91,8 @@ class RepairSteps {
   // While a recovery waits for members, copies the best that is left. True if a copy was started.
   bool Preserve(ChunkId chunk, const proto::ChunkRecord& record);
   // These three are described in RepairManager.
-  MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason, const MovePace& pace,
-                 std::function<void(bool)> done);
+  MoveStart Move(ChunkId chunk, ServerId from, ServerId to, const std::string& reason,
+                 const MoveOptions& options, std::function<void(bool)> done);
   void CountTransfer(ChunkId chunk, ServerId server, const CommandOutcome& outcome);
   bool Reserved(InodeId inode) const;
   // Has the queue pass the chunk over until the servers of its plan have a slot.
@@ -109,6 +112,10 @@ class RepairSteps {
   bool MayKeepWriterWaiting() const { return awaited_ < MaxRepairs(); }
   uint32_t running() const { return limits_.running() + hung_limits_.running() + awaited_; }
   CopySpeed copy_speed() const;
+  // The largest groups of the copies that are under way.
+  std::vector<proto::CopyFlow> Flows() const;
+  // What a large chunk's copy gets of a job's rate. 0: no limit.
+  static uint64_t RateOfCopy(uint64_t job_bytes_per_second, uint64_t length);
 
  private:
   struct Places {
@@ -122,6 +129,7 @@ class RepairSteps {
     uint64_t bytes = 0;
     Places places;
     bool rate_limited = false;  // by its plan, so it says nothing about the disks
+    std::string_view kind;      // as in CopyFlow
   };
 
   void SetLimits();

@@ -189,13 +189,14 @@ void ReplicaAudit::Compare(ServerId server, const replication::ReplicaInfo& info
     // A session that is still missing may bring its unrecorded tail back, so wait for the end of the grace
     // period.
     const bool waits = deps_.options.rules.Hold(ServiceRule::kUnknownIsKept);
-    Postpone(server, info,
-             waits ? deps_.sessions.GraceLeft(deps_.time.now()) + deps_.options.delete_grace_ms * kNanosPerMilli : 0);
+    Postpone({server, info}, waits ? deps_.sessions.GraceLeft(deps_.time.now()) +
+                                         deps_.options.delete_grace_ms * kNanosPerMilli
+                                   : 0);
     return;
   }
   if (!IsRecordedCopy(*record, server, info.chunk)) {  // also of a chunk that is being deleted: only its members are told to erase it
     deps_.copy_outside(server, info, *record);
-    Postpone(server, info, kSurplusFirstNanos);
+    Postpone({.server = server, .info = info, .returned = reported}, kSurplusFirstNanos);
     return;
   }
   if (record->state() == proto::CHUNK_DELETING) {
@@ -358,9 +359,9 @@ void ReplicaAudit::LookForSurplus(ChunkId stored, ServerId server) {
   if (!record || !IsRecordedCopy(*record, server, stored)) QueryStored(stored, server);
 }
 
-void ReplicaAudit::Discard(ChunkId stored, ServerId server) { Postpone(server, {.chunk = stored}, kDiscardNanos, /*discarded=*/true); }
-
-
+void ReplicaAudit::Discard(ChunkId stored, ServerId server) {
+  Postpone({.server = server, .info = {.chunk = stored}, .discarded = true}, kDiscardNanos);
+}
 
 void ReplicaAudit::LookForBytes(ChunkId chunk, ServerId server) {
   if (!deps_.servers.IsUp(server)) return;  // it reports what it has when it is back
@@ -426,9 +427,10 @@ void ReplicaAudit::OnAnswer(ChunkId stored, ServerId server, const CommandOutcom
   });
 }
 
-void ReplicaAudit::Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns, bool discarded) {
-  if (!postponed_.emplace(server, info.chunk).second) return;
-  later_.push_back({server, info, deps_.time.now() + delay_ns, discarded});
+void ReplicaAudit::Postpone(Later copy, int64_t delay_ns) {
+  if (!postponed_.emplace(copy.server, copy.info.chunk).second) return;
+  copy.not_before_ns = deps_.time.now() + delay_ns;
+  later_.push_back(copy);
   if (later_.size() <= kMaxLater) return;
   const Later& oldest = later_.front();
   const auto first = left_out_.try_emplace(oldest.server, oldest.info.chunk).first;
@@ -484,7 +486,7 @@ void ReplicaAudit::Erase(const Later& copy, Epoch epoch, bool quarantine, const 
                            return;  // its disk failed: until it reports again
                          CAIRN_LOG(Warning, "{} did not erase chunk {}: {}", ToString(copy.server), ToString(copy.info.chunk),
                                    outcome.status.ToString());
-                         Postpone(copy.server, copy.info, kSurplusRetryNanos, copy.discarded);
+                         Postpone(copy, kSurplusRetryNanos);
                        });
 }
 
@@ -512,31 +514,39 @@ bool ReplicaAudit::InWork(ChunkId chunk) const {
   return deps_.reconfigurations.AtWork(chunk) || deps_.repair.Busy(chunk) || deps_.converting(chunk) || deps_.forms.PendingSince(chunk);
 }
 
-bool ReplicaAudit::IsSurplusErasable(const replication::ReplicaInfo& copy, bool newer) const {
-  const ChunkId chunk = WholeChunkOf(copy.chunk);
-  auto record = ChunkRecordOf(deps_.meta, chunk);
-  if (!record || record->state() != proto::CHUNK_SEALED) return false;
-  if (InWork(chunk)) return false;
-  if (IsCoded(*record) && !deps_.options.rules.Hold(ServiceRule::kNewFormIsWhole)) return true;
-  if (newer && deps_.forgotten.MayGoBehind(chunk, *record)) return false;
-  // Only when the copies that stay are all there now, on servers that are up.
-  uint32_t current = 0;
-  for (uint32_t member : record->members()) {
+uint32_t ReplicaAudit::CurrentMembers(ChunkId chunk, const proto::ChunkRecord& record) const {
+  return std::ranges::count_if(record.members(), [&](uint32_t member) {
     const ServerId id(member);
     const auto report = reports_.find(id);
-    if (report == reports_.end() || !report->second.complete || report->second.chunks_below != 0) continue;
-    if (comparison_.Running(id)) continue;
-    if (IsCarrier(*record, id) && deps_.servers.IsUp(id) && Find(chunk, id) == nullptr && !Unknown(chunk, id)) ++current;
+    if (report == reports_.end() || !report->second.complete || report->second.chunks_below != 0)
+      return false;
+    return !comparison_.Running(id) && IsCarrier(record, id) && deps_.servers.IsUp(id) &&
+           Find(chunk, id) == nullptr && !Unknown(chunk, id);
+  });
+}
+
+SurplusFacts ReplicaAudit::FactsOfSurplus(const Later& copy, const proto::ChunkRecord& record) const {
+  const ChunkId chunk = WholeChunkOf(copy.info.chunk);
+  const CopyAge age = AgeOfCopy(copy.info, record, deps_.options.rules);
+  SurplusFacts facts{
+      .age = age,
+      .sealed = record.state() == proto::CHUNK_SEALED,
+      .in_work = InWork(chunk),
+      .record_may_lag = age == CopyAge::kNewer && deps_.forgotten.MayGoBehind(chunk, record),
+      .returned = copy.returned,
+      .in_the_way = IsFragment(copy.info.chunk) && copy.info.accepted > FromProto(record.sealed()),
+      .current_members = CurrentMembers(chunk, record),
+      .replicas = record.replicas(),
+      .write_quorum = record.write_quorum()};
+  if (IsCoded(record)) {
+    facts.data_fragments = MembersToRead(record);
+    if (!deps_.options.rules.Hold(ServiceRule::kNewFormIsWhole)) facts.current_members = facts.replicas;
+  } else if (const auto policy = PolicyOfChunk(deps_.meta, record); policy.ok()) {
+    // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N
+    // on record.
+    facts.replicas = std::min(facts.replicas, policy->replicas());
   }
-  // No fragment can be rebuilt over one of a later conversion that was not adopted.
-  const bool in_the_way = IsFragment(copy.chunk) && copy.accepted > FromProto(record->sealed());
-  if (IsCoded(*record)) return current >= (in_the_way ? MembersToRead(*record) : record->replicas());
-  // A chunk that had no more members than a lower N asks for needed no new configuration, and has the old N on record.
-  const auto policy = PolicyOfChunk(deps_.meta, *record);
-  const uint32_t replicas = policy.ok() ? std::min(record->replicas(), policy->replicas()) : record->replicas();
-  // Newer than what W members have: from a configuration that never was active. No copy can be made to it, nor from it, so it must not
-  // take the place of the one that is missing.
-  return current >= (newer ? std::min(replicas, record->write_quorum()) : replicas);
+  return facts;
 }
 
 void ReplicaAudit::Tick() {
@@ -575,35 +585,44 @@ void ReplicaAudit::SettleCopy(const Later& copy) {
   // A delete that is not on disk yet could come back, and so could the record with what clients still have of the log.
   const bool may_return = deps_.pipeline.durable_index() < deps_.pipeline.committed_index() || deps_.pipeline.local_write_in_flight() ||
                           deps_.log.tail_may_be_missing();
-  if (may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept)) return Postpone(copy.server, copy.info, 0, copy.discarded);
-  if (SlotMayAdopt(deps_.meta, chunk, copy.info.lineage.inode, copy.info.lineage.index))
-    return Postpone(copy.server, copy.info, kSurplusFirstNanos);
+  const StrayFacts facts{
+      .record_may_return = may_return && deps_.options.rules.Hold(ServiceRule::kUnknownIsKept),
+      .file_may_adopt = SlotMayAdopt(deps_.meta, chunk, copy.info.lineage.inode, copy.info.lineage.index)};
+  if (JudgeStray(facts) == CopyVerdict::kKeep)
+    return Postpone(copy, facts.record_may_return ? 0 : kSurplusFirstNanos);
   EraseStray(copy);
 }
 
 void ReplicaAudit::SettleSurplus(const Later& copy, const proto::ChunkRecord& record) {
-  const Stamp sealed = FromProto(record.sealed());
-  const bool more_writes = copy.info.accepted.seq > sealed.seq;
-  const bool converted = IsFragment(copy.info.chunk) || IsCoded(record);
-  const bool newer = copy.info.accepted > sealed && (more_writes || !converted);
   deps_.forms.OnCopy(copy.server, copy.info, &record);  // the record may have changed its form
-  if (!IsSurplusErasable(copy.info, newer)) {
-    // Repair remembers only so many spares, and this may be the last copy.
-    const auto lacks_it = [&](uint32_t member) { return !deps_.servers.IsUp(ServerId(member)) || Find(copy.info.chunk, ServerId(member)) != nullptr; };
-    if (converted) {
-      deps_.copy_outside(copy.server, copy.info, record);
-    } else if (record.state() != proto::CHUNK_DELETING && copy.info.accepted >= sealed && std::ranges::all_of(record.members(), lacks_it)) {
-      QueryStored(copy.info.chunk, copy.server);
-    }
-    const bool soon = copy.discarded && deps_.converting(WholeChunkOf(copy.info.chunk));
-    return Postpone(copy.server, copy.info, soon ? kDiscardNanos : kSurplusRetryNanos, copy.discarded);
+  const auto now = ChunkRecordOf(deps_.meta, WholeChunkOf(copy.info.chunk));
+  const SurplusFacts facts = now ? FactsOfSurplus(copy, *now) : SurplusFacts{};
+  const CopyVerdict verdict = JudgeSurplus(facts);
+  if (verdict == CopyVerdict::kKeep) return KeepSurplus(copy, record);
+  if (verdict == CopyVerdict::kReadmit) {
+    if (!deps_.readmit(copy.server, copy.info)) Postpone(copy, kSurplusRetryNanos);
+    return;
   }
-  // Its space is wanted (a full disk is being emptied). What is newer than the record should not be; it is not thrown away.
   // A fresh epoch: a copy that was made, or an attempt that was given up, had it promise more than the record's. Whoever makes it a
   // member again does so in a higher one.
-  // One with a higher number in an older epoch has come too late after a restore, when others had gone on from less.
-  Erase(copy, deps_.ids.NextEpoch(), newer || more_writes,
-        newer ? "it is newer than the record, which others confirm" : "surplus: the chunk has all its copies elsewhere");
+  Erase(copy, deps_.ids.NextEpoch(), verdict == CopyVerdict::kQuarantine,
+        facts.age == CopyAge::kNewer ? "it is newer than the record, which others confirm"
+                                     : "surplus: the chunk has all its copies elsewhere");
+}
+
+void ReplicaAudit::KeepSurplus(const Later& copy, const proto::ChunkRecord& record) {
+  // Repair remembers only so many spares, and this may be the last copy.
+  const auto lacks_it = [&](uint32_t member) {
+    return !deps_.servers.IsUp(ServerId(member)) || Find(copy.info.chunk, ServerId(member)) != nullptr;
+  };
+  if (IsFragment(copy.info.chunk) || IsCoded(record)) {
+    deps_.copy_outside(copy.server, copy.info, record);
+  } else if (record.state() != proto::CHUNK_DELETING && copy.info.accepted >= FromProto(record.sealed()) &&
+             std::ranges::all_of(record.members(), lacks_it)) {
+    QueryStored(copy.info.chunk, copy.server);
+  }
+  const bool soon = copy.discarded && deps_.converting(WholeChunkOf(copy.info.chunk));
+  Postpone(copy, soon ? kDiscardNanos : kSurplusRetryNanos);
 }
 
 bool ReplicaAudit::FindMissing() {

@@ -6,7 +6,9 @@
 //                                                  many of them only when an operator approves
 //   being deleted                               -> erased
 //   not a member (any more)                     -> surplus: erased when the chunk has all its copies, by complete reports;
-//                                                  into quarantine when it is newer than the record
+//                                                  into quarantine when it is newer than the record;
+//                                                  readmitted when its server has returned with it
+//                                                  (copy_verdict.h)
 //   a tombstone, although referenced            -> taken back
 //   accepted above the seal                     -> the record lost its tail: ForgottenWrites has it decided
 //   accepted below the seal, corrupt, missing   -> repaired
@@ -31,6 +33,7 @@
 #include "common/replication/types.h"
 #include "common/status.h"
 #include "master/recovery/unknown_replicas.h"
+#include "master/repair/copy_verdict.h"
 #include "master/repair/known_damage.h"
 #include "master/repair/range_comparison.h"
 #include "master/repair/repair_planner.h"
@@ -92,6 +95,8 @@ class ReplicaAudit {
     // As in DiskAdoption.
     std::function<void(ServerId, const replication::ReplicaInfo&, const proto::ChunkRecord&)> copy_outside;
     std::function<bool(ServerId)> spares_wait;
+    // As Readmissions::Offer.
+    std::function<bool(ServerId, const replication::ReplicaInfo&)> readmit;
   };
 
   explicit ReplicaAudit(const Deps& deps);
@@ -171,6 +176,7 @@ class ReplicaAudit {
     replication::ReplicaInfo info;
     int64_t not_before_ns = 0;
     bool discarded = false;
+    bool returned = false;  // as in SurplusFacts
   };
 
   RangeComparison::Hooks ComparisonHooks();
@@ -179,10 +185,11 @@ class ReplicaAudit {
   void Erase(const Later& copy, Epoch epoch, bool quarantine, const std::string& why);
   void OnAnswer(ChunkId stored, ServerId server, const CommandOutcome& outcome);
   void ForgetAnswers(ServerId server);
-  void Postpone(ServerId server, const replication::ReplicaInfo& info, int64_t delay_ns, bool discarded = false);
+  void Postpone(Later copy, int64_t delay_ns);
   void QueryStored(ChunkId stored, ServerId server);
   void SettleCopy(const Later& copy);
   void SettleSurplus(const Later& copy, const proto::ChunkRecord& record);
+  void KeepSurplus(const Later& copy, const proto::ChunkRecord& record);
   void EraseStray(const Later& copy);
   void ListLeftOut();
   // Whether the record says so. A chunk that is being deleted has one server less to be erased from.
@@ -190,7 +197,8 @@ class ReplicaAudit {
   // Some of what one server should have; false when nothing is left to look for.
   bool FindMissing();
   void NoteIfGoneSinceBackup(ChunkId chunk);
-  bool IsSurplusErasable(const replication::ReplicaInfo& copy, bool newer) const;
+  uint32_t CurrentMembers(ChunkId chunk, const proto::ChunkRecord& record) const;
+  SurplusFacts FactsOfSurplus(const Later& copy, const proto::ChunkRecord& record) const;
 
   const Deps deps_;
   std::map<ServerId, std::unordered_map<ChunkId, ReplicaDifference>> differences_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "master/gc/early_purge.h"
 #include "master/log/id_allocator.h"
 #include "master/placement/placement.h"
 #include "master/repair/repair_manager.h"
@@ -39,6 +40,7 @@ Status ChunkOpener::AddPlacements(const Effects& effects, InodeId parent, proto:
     CAIRN_ASSIGN_OR_RETURN(const proto::Policy policy, EffectivePolicy(deps_.meta, owner));
     auto placed = deps_.placer.PlaceNew(deps_.meta, policy, deps_.seeds.NextSeed(), deps_.time.now());
     if (!placed.ok()) {
+      allowed_ = ServersOf(policy);
       deps_.refusals.RememberRefusal(owner, placed.status());
       return placed.status();
     }
@@ -75,9 +77,12 @@ bool ChunkOpener::CallRoll(ChunkId chunk) {
 }
 
 bool ChunkOpener::WaitsForServers(const Status& placement) {
-  if (placement.code() != StatusCode::kNoQuorum) return false;
+  const bool room_comes = placement.code() == StatusCode::kNoSpace && deps_.purge.RoomIsComing(allowed_);
+  if (placement.code() != StatusCode::kNoQuorum && !room_comes) return false;
   if (unplaced_since_ns_ == 0) unplaced_since_ns_ = deps_.time.now();
-  const int64_t left_ns = limit_.Deadline(unplaced_since_ns_) - deps_.time.now();
+  // The client must hear that it is full before its own time is up, which would be an I/O error.
+  const int64_t left_ns =
+      limit_.Deadline(unplaced_since_ns_) - (room_comes ? limit_.limit_ns() / 5 : 0) - deps_.time.now();
   if (left_ns <= 0) return false;
   deps_.scheduler.WakeAt(deps_.time.now() + std::min<int64_t>(left_ns, 200 * kNanosPerMilli), operation_.id);
   return true;

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 
+#include "master/placement/placement.h"
 #include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
 #include "master/servers/roll_call.h"
@@ -16,6 +17,7 @@ namespace cairn::master {
 class ChunkForks;
 class ChunkPlacer;
 class Commander;
+class EarlyPurge;
 class IdAllocator;
 class MetaReader;
 class RefusalLog;
@@ -41,6 +43,7 @@ class ChunkOpener {
     RefusalLog& refusals;
     ChunkForks& forks;
     ChunkPlacer& placer;
+    const EarlyPurge& purge;
   };
 
   ChunkOpener(const Deps& deps, const Operation& operation, const proto::Request& request, WaitLimit& limit)
@@ -52,8 +55,7 @@ class ChunkOpener {
   // Asks the chunk's members whether they are there; their answers wake the request. True while answers that
   // would let it be opened are missing.
   bool CallRoll(ChunkId chunk);
-  // After placement failed because too few servers are up: whether to keep waiting, as they may be
-  // restarting.
+  // After placement failed: whether to keep waiting, as servers may be restarting, or room is being freed.
   bool WaitsForServers(const Status& placement);
   // After kBusy because a replica set is changing: whether to keep waiting. At the limit, sets *failure if
   // the client has its own timeout, so that it retries.
@@ -68,6 +70,7 @@ class ChunkOpener {
   WaitLimit& limit_;
   int64_t busy_since_ns_ = 0;
   int64_t unplaced_since_ns_ = 0;
+  ServerSet allowed_;  // for the placement that failed last
   RollCall roll_;
 };
 

@@ -81,7 +81,15 @@ std::vector<ServerId> ChunkTroubleRequestOp::ChooseMembers(const proto::ChunkRec
     allowed = ServersOf(*policy);
     request.scatter_width = policy->scatter_width();
   }
-  auto placed = PlaceForWriter(request, deps_.servers.ForPlacement(storage_class, allowed), deps_.servers, deps_.meta, deps_.seeds.NextSeed());
+  std::vector<PlacementServer> candidates = deps_.servers.ForPlacement(storage_class, allowed);
+  for (PlacementServer& server : candidates) {  // its heartbeat may not have said so yet
+    server.full |= std::ranges::any_of(op.members(), [&](const proto::MemberTrouble& one) {
+      return ServerId(one.server()) == server.server &&
+             FromProto(one.status()).code() == StatusCode::kNoSpace;
+    });
+  }
+  auto placed =
+      PlaceForWriter(request, std::move(candidates), deps_.servers, deps_.meta, deps_.seeds.NextSeed());
   if (!placed.ok()) {  // the troubled ones may complete a quorum
     request.write_quorum = 0;
     placed = Place(request, deps_.servers.ForPlacement(storage_class, allowed), op.chunk());

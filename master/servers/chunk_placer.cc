@@ -1,6 +1,7 @@
 #include "master/servers/chunk_placer.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/clock.h"
 #include "master/servers/spare_room.h"
@@ -15,12 +16,10 @@ bool IsFilled(const PlacementServer& server, const ServerRegistry& servers, cons
          (server.full || RoomOfServer(*servers.Find(server.server), "", TrashUseOf(meta).inodes != 0) == 0);
 }
 
-}  // namespace
-
-Result<std::vector<ServerId>> PlaceForWriter(PlacementRequest request,
-                                             std::vector<PlacementServer> candidates,
-                                             const ServerRegistry& servers, const MetaReader& meta,
-                                             uint64_t seed) {
+Result<std::vector<ServerId>> PlaceWithinClass(PlacementRequest request,
+                                               std::vector<PlacementServer> candidates,
+                                               const ServerRegistry& servers, const MetaReader& meta,
+                                               uint64_t seed) {
   if (std::ranges::none_of(candidates, &PlacementServer::last_resort))
     return Place(request, candidates, seed);
   PlacementRequest roomy = request;
@@ -33,6 +32,26 @@ Result<std::vector<ServerId>> PlaceForWriter(PlacementRequest request,
   for (PlacementServer& server : candidates) server.accepting |= server.last_resort;
   CAIRN_ASSIGN_OR_RETURN(request.keep, Place(roomy, candidates, seed));
   return Place(request, candidates, seed);
+}
+
+}  // namespace
+
+Result<std::vector<ServerId>> PlaceForWriter(PlacementRequest request,
+                                             std::vector<PlacementServer> candidates,
+                                             const ServerRegistry& servers, const MetaReader& meta,
+                                             uint64_t seed) {
+  // Too few servers of the class are a mistake in the policy, which no spilling should hide.
+  const auto in_class = std::ranges::count(candidates, true, &PlacementServer::in_class);
+  if (!ClassIsFull(candidates) || std::cmp_less(in_class, request.write_quorum))
+    return PlaceWithinClass(std::move(request), std::move(candidates), servers, meta, seed);
+  PlacementRequest partial = request;
+  partial.write_quorum = 0;
+  CAIRN_ASSIGN_OR_RETURN(request.keep, PlaceWithinClass(partial, candidates, servers, meta, seed));
+  for (PlacementServer& server : candidates) {
+    if (!server.in_class && !server.outside_volume && server.up)
+      server = servers.ForPlacement({server.server}, "", {}).front();
+  }
+  return PlaceWithinClass(std::move(request), std::move(candidates), servers, meta, seed);
 }
 
 Result<std::vector<ServerId>> ChunkPlacer::PlaceNew(const MetaReader& meta, const proto::Policy& policy,

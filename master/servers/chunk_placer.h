@@ -16,7 +16,8 @@ namespace cairn::master {
 class MetaReader;
 
 // As Place, for a write that waits. A draining server that still has chunks takes what the others have no
-// room for, or what would have no quorum without it.
+// room for, or what would have no quorum without it. What a full storage class has no room for goes to
+// the volume's other servers.
 Result<std::vector<ServerId>> PlaceForWriter(PlacementRequest request,
                                              std::vector<PlacementServer> candidates,
                                              const ServerRegistry& servers, const MetaReader& meta,

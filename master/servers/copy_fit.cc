@@ -156,13 +156,13 @@ uint64_t CopyFit::Pour(const Need& need, const Demand& demand) {
 }
 
 CopyFit::Verdict CopyFit::Judge() {
-  std::multimap<std::pair<bool, double>, const Need*, std::greater<>> order;
+  std::multimap<std::tuple<bool, bool, double>, const Need*, std::greater<>> order;
   for (const auto& [need, demand] : demands_) {
     double room = 0;
     for (const auto& [closeness, choice] : demand.choices) {
       for (const PlacementServer* server : choice) room += Room(server->server, need.rule.storage_class);
     }
-    order.emplace(std::pair(need.under_way, room), &need);
+    order.emplace(std::tuple(!need.rule.storage_class.empty(), need.under_way, room), &need);
   }
   Verdict verdict;
   std::map<std::string, uint64_t> reasons;

@@ -1,6 +1,7 @@
 // The one answer to "does it fit?" for drains, `whatif` and policy changes. It plays the copies through as
 // placement would make them, into the room that SpareRoom grants to moves. Chunks with the widest choice go
-// first, because repair may well give them the room that others cannot do without.
+// first, because repair may well give them the room that others cannot do without. But chunks without a
+// class go last, since they give way (class_pressure.h).
 //
 // Thread-safety: none; one owner.
 #pragma once

@@ -170,6 +170,7 @@ void ServerRegistry::TakeRecord(ServerId id, const proto::ServerRecord& record) 
   server->maintenance_until_wall_ns = record.has_maintenance_until() ? nanos(record.maintenance_until()) : 0;
   server->mode_reason = record.mode_reason();
   server->drain_chunks = record.drain_chunks();
+  server->drain_pace = record.mode() == proto::SERVER_DRAINING ? record.drain_pace() : proto::DrainPace();
   server->name = record.name();
   server->zone_set = record.has_zone_set() ? std::optional(record.zone_set()) : std::nullopt;
   server->rack_set = record.has_rack_set() ? std::optional(record.rack_set()) : std::nullopt;

@@ -91,6 +91,7 @@ struct ServerInfo {
   int64_t maintenance_until_wall_ns = 0;  // 0: none
   std::string mode_reason;
   uint64_t drain_chunks = 0;
+  proto::DrainPace drain_pace;
   std::string name;                               // an administrator's; empty: none
   std::string own_zone, own_rack;                 // as the server says of itself
   std::optional<std::string> zone_set, rack_set;  // as an administrator says, which counts more

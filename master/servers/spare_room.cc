@@ -1,6 +1,7 @@
 #include "master/servers/spare_room.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/move_room.h"
 #include "master/servers/policy_fit.h"
@@ -13,6 +14,23 @@ uint64_t LessTaken(uint64_t bytes, int64_t taken) {
 }
 
 }  // namespace
+
+uint64_t MissingRoom(const ServerInfo& server) {
+  uint64_t free = 0;
+  uint64_t for_new_chunks = 0;
+  uint64_t wanted_for_new_chunks = 0;
+  for (const proto::DiskInfo& disk : server.disks) {
+    if (disk.failed()) continue;
+    // No drain purges the trash: the room on its disk counts until writes to the server would fail.
+    if (disk.draining() && disk.chunks() == 0 && server.full("")) continue;
+    free += FreeAboveReserve(disk);
+    // On a dozen large disks, the part that takes no new chunks is itself more than the floor.
+    for_new_chunks += LessTaken(FreeAboveReserve(disk), static_cast<int64_t>(disk.reserve_bytes() / 4));
+    if (!disk.draining()) wanted_for_new_chunks += KeptForWrites(disk.total_bytes()) / 2;
+  }
+  return std::max(LessTaken(TrashFloorBytes(server), static_cast<int64_t>(free)),
+                  LessTaken(wanted_for_new_chunks, static_cast<int64_t>(for_new_chunks)));
+}
 
 PolicyTraits TraitsOfPolicies(const MetaReader& reader) {
   constexpr size_t kMostRead = 1000;
@@ -67,9 +85,19 @@ uint64_t RoomOfServer(const ServerInfo& server, const std::string& storage_class
 bool SpareRoom::keeps_trash() const {
   if (time_.now() >= traits_due_ns_) {
     traits_due_ns_ = time_.now() + kPeriodNanos;
-    keeps_trash_ = TraitsOfPolicies(meta_).keeps_trash;
+    traits_ = TraitsOfPolicies(meta_);
   }
-  return keeps_trash_ || TrashUseOf(meta_).inodes != 0;
+  return traits_.keeps_trash || TrashUseOf(meta_).inodes != 0;
+}
+
+const ClassPressure& SpareRoom::class_pressure() const {
+  const bool changed =
+      std::exchange(pressure_of_records_, servers_.records_version()) != servers_.records_version();
+  if (!changed && time_.now() < pressure_due_ns_) return pressure_;
+  if (changed) traits_due_ns_ = 0;
+  pressure_due_ns_ = time_.now() + kNanosPerSecond / 4;
+  const bool with_trash = keeps_trash();  // also renews the traits
+  return pressure_ = ClassPressure(servers_, traits_.storage_classes, with_trash);
 }
 
 bool SpareRoom::MayMove(ServerId id, const std::string& storage_class, uint64_t bytes) const {

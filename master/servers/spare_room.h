@@ -10,6 +10,7 @@
 #include <string>
 
 #include "master/runtime/round_clock.h"
+#include "master/servers/class_pressure.h"
 #include "master/servers/server_registry.h"
 #include "master/state/trash.h"
 
@@ -27,6 +28,9 @@ inline uint64_t TrashFloorBytes(const ServerInfo& server) {
 
 // What optional work leaves free, so as to stay clear of that.
 inline uint64_t TrashMarginBytes(const ServerInfo& server) { return TrashFloorBytes(server) / 4 * 5; }
+
+// What the trash must free on the server; 0: it is not short of space. Moves always leave more.
+uint64_t MissingRoom(const ServerInfo& server);
 
 // Of the first thousand policies. With more, the trash counts as used.
 struct PolicyTraits {
@@ -48,6 +52,7 @@ class SpareRoom {
   // For every copy that is neither a client's write nor the repair of a lost one.
   bool MayMove(ServerId id, const std::string& storage_class, uint64_t bytes) const;
   bool keeps_trash() const;
+  const ClassPressure& class_pressure() const;
   // For work that takes the room for good.
   bool MayFill(ServerId id, uint64_t bytes) const {
     const ServerInfo& server = *servers_.Find(id);
@@ -88,8 +93,11 @@ class SpareRoom {
   const ServerRegistry& servers_;
   std::map<ServerId, Bytes> begun_;
   std::map<ServerId, uint64_t> running_;
-  mutable bool keeps_trash_ = false;
+  mutable PolicyTraits traits_;
   mutable int64_t traits_due_ns_ = 0;
+  mutable ClassPressure pressure_;
+  mutable uint64_t pressure_of_records_ = 0;
+  mutable int64_t pressure_due_ns_ = 0;
 };
 
 }  // namespace cairn::master

@@ -88,6 +88,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
                                    proto::StatusResponse* response) override {
     return Ask(context, [this, request, response](auto finish) {
       deps_.status_admin.FillStatus(response);
+      if (request->with_history()) deps_.status_admin.AddHistory(response);
       if (request->without_names()) RemoveNames(response);
       FinishAfterCommit(finish);
     });
@@ -231,6 +232,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
         context,
         [this, request, response](std::set<ServerId>* gone) {
           const cairn::Status status = deps_.server_admin.CheckServerChange(*request);
+          if (request->has_pace()) *response->mutable_pace() = request->pace();
           *response->mutable_status() = ToProto(status);
           if (request->action() != proto::SERVER_UNDRAIN) gone->insert(ServerId(request->server()));
           return status.ok();

@@ -257,6 +257,10 @@ StatusMetrics::StatusMetrics(metrics::Registry& registry, EventQueue* inbox, Sta
     return Values{Of("kind", "data", Number(cold.data_bytes())), Of("kind", "stored", Number(cold.stored_bytes())),
                   Of("kind", "saved", static_cast<double>(cold.saved_bytes()))};
   });
+  gauge("cairn_master_full_timestamp_seconds", "When the disks will be full at the recent growth; absent without one",
+        [](const StatusResponse& status) {
+          return status.full_unix_seconds() == 0 ? Values{} : Values{One(Number(status.full_unix_seconds()))};
+        });
   gauge("cairn_master_trash_bytes", "Deleted files that are kept",
         [](const StatusResponse& status) { return Values{One(Number(status.trash_bytes()))}; });
   gauge("cairn_master_sessions", "Clients connected",

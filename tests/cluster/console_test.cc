@@ -141,7 +141,7 @@ class ConsoleTest : public testing::Test {
 
 TEST_F(ConsoleTest, EveryPageIsWholeInBothThemesAndOnAPhoneAndAllLinksLeadSomewhere) {
   WriteFiles();
-  const std::vector<std::string> pages = {"#/overview", "#/topology", "#/servers", "#/server/1", "#/rebalance", "#/files/projects/atlas",
+  const std::vector<std::string> pages = {"#/overview", "#/capacity", "#/topology", "#/servers", "#/server/1", "#/rebalance", "#/files/projects/atlas",
                                           "#/files/projects/atlas/run%203.dat", "#/policy/projects", "#/events", "#/sessions", "#/masters", "#/activity", "#/rollbacks"};
   for (const char* scheme : {"light", "dark"}) {
     browser_->Prefer(scheme);
@@ -388,13 +388,14 @@ TEST_F(ConsoleTest, TwentyServersWith240DisksFitAScreen) {
   EXPECT_EQ(browser_->Run("return [...document.querySelectorAll('.clause')].filter((e) => e.offsetHeight > 30).length"), 0);
   for (const int width : {360, 1280}) {
     browser_->Resize(width, 900);
-    for (const std::string page : {"#/overview", "#/topology", "#/servers", "#/server/3", "#/rebalance"}) {
+    for (const std::string page : {"#/overview", "#/capacity", "#/topology", "#/servers", "#/server/3", "#/rebalance"}) {
       Visit(page);
       ExpectWhole("large " + std::to_string(width) + " " + page);
     }
   }
   const std::string fits = "return document.querySelector('#page table').getBoundingClientRect().bottom <= innerHeight";
-  const std::string rows = "return document.querySelectorAll('#page tbody tr').length";
+  const std::string rows = "return document.querySelectorAll('#page .current tbody tr').length";
+  for (const char* text : {"Moving now", "704 MiB", "it ended without <i>cs7"}) EXPECT_EQ(browser_->Run(Has("#page", text)), true) << text;
   for (const char* text : {"73.50 %", "west / <i>r4", "<i>ssd, hdd"}) ASSERT_TRUE(browser_->Wait(Has("#page table", text))) << text;
   EXPECT_EQ(browser_->Run(fits), true);
   EXPECT_EQ(browser_->Run(rows), 20);
@@ -411,6 +412,20 @@ TEST_F(ConsoleTest, TwentyServersWith240DisksFitAScreen) {
   ASSERT_TRUE(browser_->Wait(Has("#page .plan", "74.00 %")));
   EXPECT_EQ(browser_->Run(fits), true);
   ExpectWhole("large plan");
+
+  // cs3 has 208 TB, and all working disks 3,584 TB.
+  for (const std::string page : {"#/servers", "#/server/3", "#/topology", "#/rebalance"}) {
+    Visit(page);
+    EXPECT_TRUE(browser_->Wait(Has("#page", "189 TiB"))) << page;
+  }
+  for (const std::string page : {"#/overview", "#/capacity"}) {
+    Visit(page);
+    for (const char* text : {"3.2 PiB", "2033-05-1"}) EXPECT_TRUE(browser_->Wait(Has("#page", text))) << page << text;
+    EXPECT_EQ(browser_->Run(Has("#page", "by others")), false) << page;
+  }
+  EXPECT_EQ(browser_->Run(Has("#page", "unavailable: 1 hour")), true);
+  Visit("#/servers");
+  EXPECT_TRUE(browser_->Wait(Has("#page", "1.0 GiB/s")));
 
   Visit("#/topology");
   browser_->Run(Click(".rack button"));

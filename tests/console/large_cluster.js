@@ -8,14 +8,17 @@ const total = (list, field) => list.reduce((sum, one) => sum + Number(one[field]
 const disksOf = (id) => times(12, (number) => {
   const size = (number <= 2 ? 4 : id % 3 ? 16 : 20) * kTerabyte;
   const used = size * (id === 20 ? 0.08 : 0.66 + ((id * 7) % 19) / 100 + ((number * id) % 5) / 100);
-  return { path: `/srv/cairn/disk${number}`, total_bytes: text(size), used_bytes: text(used), free_bytes: text(size - used),
+  return { path: `/srv/cairn/disk${number}`, total_bytes: text(size), used_bytes: text(used), free_bytes: text(size * 0.99 - used),
            chunks: text(used / 4.7e6), storage_class: number > 2 ? "hdd" : id === 3 ? "<i>ssd" : "ssd",
+           reserve_bytes: text(8e9), dedicated: true, file_system: id * 12 + number,
            state: id === 7 && number === 5 ? "failed" : "ok", problem: "" };
 });
 
 function enlarge(status) {
   status.servers = times(20, (id) => ({
-    ...status.servers[0], server: id, name: `store-${id}`, host_name: `store-${id}`, address: `192.0.2.${100 + id}:9422`, zone: "west",
+    ...status.servers[0], server: id, last_heartbeat_ms: "0",
+    traffic: { read_bytes: text(status.unix_ms % 1e8 * id * 9e4), written_bytes: text(status.unix_ms % 1e8 * 2 ** 30 / 1000) },
+    name: `store-${id}`, host_name: `store-${id}`, address: `192.0.2.${100 + id}:9422`, zone: "west",
     rack: id > 15 ? "<i>r4" : `r${Math.ceil(id / 5)}`, disks: disksOf(id), chunks: text(total(disksOf(id), "chunks")),
   }));
   const disks = status.servers.flatMap((server) => server.disks), raw = total(disks, "total_bytes"), free = total(disks, "free_bytes");
@@ -32,8 +35,21 @@ function enlarge(status) {
                   cooling_bytes: text(80 * kTerabyte), coded_chunks: "4567890", cooling_chunks: "1234567", warming_chunks: "0", kept_chunks: "123456789" };
   Object.assign(status.rebalance, { state: "running", by_hand: true, spread_percent: 78.12, moves_running: "12", progress,
                                     moved_bytes: progress.done, planned_bytes: progress.total, effective_bytes_per_second: "590000000" });
+  status.full_unix_seconds = "2000000000";
+  status.copy_flows = times(20, (id) => ({ kind: id % 4 ? "rebalance" : "repair", source: id, target: 1 + (id * 7) % 20, chunks: "11", bytes: "738197504" }));
+  status.rebalance.past = times(10, (number) => ({
+    started_unix_seconds: text(1.79e9 + number * 1e6), ended_unix_seconds: text(1.79e9 + number * 1e6 + 2e5), by_hand: number % 2 === 0,
+    moved_bytes: text(number * 14 * kTerabyte), spread_percent: 1.87,
+    result: number % 3 ? "balanced" : "as even as it gets, because it ended without <i>cs7 (down)" }));
   return status;
 }
+
+const hours = (make) => times(2160, make);
+const past = {
+  t: hours((hour) => Date.now() - (2160 - hour) * 3600000), raw_bytes: hours((hour) => (hour < 1900 ? 3500 : 3680) * kTerabyte),
+  chunk_bytes: hours((hour) => (2200 + hour / 5) * kTerabyte), raw_free_bytes: hours((hour) => ((hour < 1900 ? 1260 : 1440) - hour / 5) * kTerabyte),
+  health: hours((hour) => (hour === 2000 ? "unavailable" : hour % 300 < 9 ? "degraded" : "healthy")),
+};
 
 const plan = {
   moves: "31234567", bytes: text(148 * kTerabyte), eta_seconds: "250000", fewest_copies: 3, limited_by: "",
@@ -56,6 +72,7 @@ const realFetch = window.fetch;
 window.asked = [];
 window.fetch = async (path, options) => {
   if (path === "/api/status") return Response.json(enlarge(await (await realFetch(path, options)).json()));
+  if (path === "/api/capacity") return Response.json(past);
   if (!["/api/rebalance", "/api/whatif", "/api/server"].includes(path)) return realFetch(path, options);
   window.asked.push(JSON.parse(options.body));
   return Response.json({ plan, impact, refusals: [] });

@@ -1,249 +1,14 @@
-// The real planners on random racks, classes and disks, beside writes, deletes and failovers. The oracle is
-// what the chunkservers end up holding.
-#include <gmock/gmock.h>
-
-#include <cmath>
-#include <cstdlib>
-#include <map>
-#include <random>
-
-#include "master/state/chunks/replica_sets.h"
-#include "master/state/trash.h"
-#include "tests/master/core_admin_fixture.h"
+// Rebalancing and drains in the model of balance_world.h.
+#include "master/servers/spare_room.h"
+#include "tests/master/balance_world.h"
 
 namespace cairn::master {
 namespace {
 
-constexpr uint64_t kModelMib = 1 << 20;
-constexpr double kModelThreshold = 0.03;
-
-class BalanceWorld : public CoreAdminTest, public testing::WithParamInterface<int> {
- protected:
-  struct Machine {
-    std::string rack;
-    std::map<std::string, uint64_t> disks;  // capacity by tag
-  };
-  struct File {
-    uint64_t directory;
-    std::string tag;
-    uint64_t bytes;
-    std::string name;  // empty: deleted
-  };
-  using Bytes = std::map<uint32_t, double>;
-
-  uint64_t Below(uint64_t limit) { return random_() % limit; }
-
-  // The first three machines make every policy possible.
-  void AddMachine() {
-    const auto index = static_cast<uint32_t>(machines_.size() + 1);
-    Machine& machine = machines_[index];
-    if (racks_ != 0) machine.rack = std::to_string(index <= 3 ? index : 1 + Below(racks_));
-    for (const std::string& tag : tags_) machine.disks[tag] = (120 + Below(160)) * kModelMib;
-    if (index > 3 && tags_.size() > 1 && Below(2) == 0) machine.disks.erase(tags_[Below(2)]);
-    h_.StartServer(index);
-  }
-
-  uint64_t Used(uint32_t index, const std::string& tag) {
-    uint64_t used = 0;
-    for (const auto& [chunk, replica] : h_.replicas(index).all()) {
-      if (const auto file = files_.find(chunk); file != files_.end() && file->second.tag == tag)
-        used += file->second.bytes;
-    }
-    return used;
-  }
-  Bytes Usage(const std::string& tag) {
-    Bytes usage;
-    for (const auto& [index, machine] : machines_) {
-      if (machine.disks.contains(tag)) usage[index] = static_cast<double>(Used(index, tag));
-    }
-    return usage;
-  }
-  double Capacity(uint32_t index, const std::string& tag) {
-    return static_cast<double>(machines_[index].disks.at(tag));
-  }
-  double Mean(const Bytes& usage, const std::string& tag) {
-    double used = 0;
-    double capacity = 0;
-    for (const auto& [index, bytes] : usage) {
-      used += bytes;
-      capacity += Capacity(index, tag);
-    }
-    return used / capacity;
-  }
-
-  void Describe(uint32_t index, google::protobuf::RepeatedPtrField<proto::DiskInfo>* disks) {
-    disks->Clear();
-    for (const auto& [tag, capacity] : machines_[index].disks) {
-      proto::DiskInfo* disk = disks->Add();
-      disk->set_disk_uuid(Uuid{static_cast<uint64_t>(1 + disks->size()), index}.ToString());
-      disk->set_path("/" + tag);
-      disk->set_storage_class(tag);
-      disk->set_reserve_bytes(4 * kModelMib);
-      disk->set_total_bytes(capacity + disk->reserve_bytes());
-      disk->set_used_bytes(Used(index, tag));
-      disk->set_chunks(disk->used_bytes() == 0 ? 0 : h_.replicas(index).all().size());
-      disk->set_free_bytes(disk->total_bytes() - std::min(disk->total_bytes(), disk->used_bytes()));
-    }
-  }
-
-  void Build(double fill, uint64_t trash_seconds) {
-    h_.on_register = [this](uint32_t index, proto::Register* request) {
-      request->set_rack(machines_[index].rack);
-      request->set_features(static_cast<uint64_t>(Feature::kDiskPlacement));
-      Describe(index, request->mutable_disks());
-    };
-    h_.on_heartbeat = [this](uint32_t index, proto::Heartbeat* beat) {
-      Describe(index, beat->mutable_disks());
-    };
-    for (uint64_t count = 5 + Below(3); count > 0; --count) AddMachine();
-    Connect();
-    proto::RebalanceRequest manual;
-    manual.set_action(proto::REBALANCE_SET);
-    manual.set_automatic(false);
-    ASSERT_TRUE(h_.core().rebalancer().Change(manual, 0).ok());
-    for (const std::string& tag : tags_) {
-      proto::Request request;
-      request.mutable_mkdir()->set_parent(1);
-      request.mutable_mkdir()->set_name("d" + tag);
-      directories_[tag] = client_->Call(request).entry().attr().inode();
-      request.mutable_set_policy()->set_inode(directories_[tag]);
-      proto::Policy& policy = *request.mutable_set_policy()->mutable_policy();
-      policy.set_replicas(2 + Below(2));
-      policy.set_failure_domain("rack");
-      policy.set_storage_class(tag);
-      policy.set_trash_seconds(trash_seconds);
-      ASSERT_EQ(client_->Call(request).status().message(), "");
-      const auto has_room = [&](const auto& use) { return use.second < fill * Capacity(use.first, tag); };
-      while (std::ranges::all_of(Usage(tag), has_room)) Write(tag);
-    }
-    AdvanceSeconds(3);
-  }
-
-  void Connect() {
-    client_ = h_.NewClient();
-    client_->Hello();
-  }
-  void FailOver() {
-    client_->Goodbye();
-    h_.RestartMaster();
-    for (const auto& [index, machine] : machines_) h_.StartServer(index);
-    Connect();
-  }
-  void Write(const std::string& tag) {
-    const File file{directories_[tag], tag, (1 + Below(4)) * kModelMib / 4, std::to_string(files_.size())};
-    const proto::Reply created = client_->Create(file.directory, file.name);
-    CAIRN_CHECK(created.entry().layout_size() == 1, "a write failed: " + created.status().message());
-    const proto::ChunkLayout& layout = created.entry().layout(0);
-    h_.Write(layout, 1, file.bytes);
-    proto::Request request;
-    *request.mutable_write_back()->add_commits() = h_.SealCommit(
-        created.entry().attr().inode(), created.leases(0).number(), layout, 1, file.bytes, proto::LEASE_NONE);
-    client_->Call(request);
-    files_[ChunkId(layout.chunk())] = file;
-    for (const uint32_t member : layout.members()) placed_[ChunkId(layout.chunk())].insert(member);
-  }
-  void DeleteSome(size_t count) {
-    for (; count > 0; --count) {
-      File& file = std::next(files_.begin(), static_cast<ptrdiff_t>(Below(files_.size())))->second;
-      if (!file.name.empty()) client_->SendUnlink(file.directory, std::exchange(file.name, ""));
-    }
-  }
-
-  // Rebalances beside writes and deletes, which end after a while. Returns the last event's text.
-  std::string Rebalance(size_t deleted_at_once) {
-    proto::RebalanceRequest request;
-    request.set_action(proto::REBALANCE_APPLY);
-    request.set_threshold_percent(100 * kModelThreshold);
-    request.set_bytes_per_second(3 * kModelMib);
-    EXPECT_TRUE(h_.core().rebalancer().Change(request, 0).ok());
-    h_.copied.clear();
-    for (int second = 0; second < 600 && !HasEvent("rebalance.finished"); ++second) {
-      if (second == 0) DeleteSome(deleted_at_once);
-      if (second == 8) FailOver();
-      if (second < 40) {
-        Write(tags_[Below(tags_.size())]);
-        DeleteSome(1);
-      }
-      AdvanceSeconds(1);
-    }
-    for (const NumberedEvent& event : EventsAfter(h_.core().txn(), 0, 10'000)) {
-      if (event.record.kind() == "rebalance.finished") return event.record.text();
-    }
-    return "it did not end";
-  }
-
-  // Moves copies downhill, within the racks' rule, until none can.
-  Bytes EvenedOut(const std::string& tag) {
-    Bytes usage = Usage(tag);
-    std::map<ChunkId, std::vector<uint32_t>> places;
-    for (const auto& [chunk, file] : files_) {
-      if (file.tag == tag && !file.name.empty()) places[chunk] = MembersOf(chunk.value());
-    }
-    const auto moves = [&](const std::vector<uint32_t>& members, uint32_t& from, double bytes) {
-      for (auto& [to, used] : usage) {
-        const bool clashes = std::ranges::any_of(members, [&, target = to](uint32_t other) {
-          return other == target ||
-                 (other != from && racks_ != 0 && machines_[other].rack == machines_[target].rack);
-        });
-        if (clashes || (used + bytes) / Capacity(to, tag) > (usage[from] - bytes) / Capacity(from, tag))
-          continue;
-        used += bytes;
-        usage[std::exchange(from, to)] -= bytes;
-        return true;
-      }
-      return false;
-    };
-    for (bool moved = true; std::exchange(moved, false);) {
-      for (auto& [chunk, members] : places) {
-        for (uint32_t& member : members)
-          moved |= moves(members, member, static_cast<double>(files_[chunk].bytes));
-      }
-    }
-    return usage;
-  }
-
-  void ExpectCountersAgreeWithChunks() {
-    ASSERT_TRUE(AllChunksCounted(h_.core().txn()));
-    const std::set<ServerId> gone{ServerId(1 + Below(5)), ServerId(1 + Below(5))};
-    KnownDamage damage;
-    for (const auto& [chunk, file] : files_) damage.copies[ServerId(1 + Below(20))].Insert(chunk);
-    const auto counts = [&](uint64_t walked) {
-      const auto i = QuickImpact(h_.core().txn(), h_.core().servers(), gone, 0, damage, walked)
-                         .value_or(proto::Impact());
-      return std::tuple(i.chunks(), i.bytes(), i.chunks_below_policy(), i.chunks_unwritable(),
-                        i.chunks_unreadable(), i.chunks_lost());
-    };
-    EXPECT_EQ(counts(0), counts(UINT64_MAX));
-  }
-
-  std::mt19937_64 random_{static_cast<uint64_t>(GetParam())};
-  uint64_t racks_ = GetParam() % 3 == 0 ? 0 : 2 + GetParam() % 3;
-  std::vector<std::string> tags_ =
-      GetParam() % 2 == 0 ? std::vector<std::string>{""} : std::vector<std::string>{"hdd", "ssd"};
-  std::map<uint32_t, Machine> machines_;
-  std::map<std::string, uint64_t> directories_;
-  std::map<ChunkId, File> files_;
-  std::map<ChunkId, std::set<uint32_t>> placed_;  // when they were written
-  std::shared_ptr<FakeClient> client_;
-};
-
 TEST_P(BalanceWorld, RebalancingEndsAsEvenAsItCanBeAndSaysSo) {
   Build(0.7, 0);
   AddMachine();
-  const std::string outcome = Rebalance(Below(2) * files_.size() / 3);
-  ASSERT_THAT(outcome, testing::AnyOf(testing::StartsWith("balanced"), testing::StartsWith("as even")));
-  for (const std::string& tag : tags_) {
-    const Bytes usage = Usage(tag);
-    Bytes best = EvenedOut(tag);
-    for (const auto& [index, used] : usage) {
-      const double capacity = Capacity(index, tag);
-      const bool balanced = outcome.starts_with("balanced");
-      // A file may have come or gone since the last heartbeat, and the experiment moves whole chunks too.
-      EXPECT_NEAR(used / capacity, balanced ? Mean(usage, tag) : best[index] / capacity,
-                  kModelThreshold + (balanced ? 1 : 3) * kModelMib / capacity)
-          << "cs" << index << " " << tag << ": " << outcome;
-    }
-  }
+  ExpectTrue(Rebalance(Below(2) * files_.size() / 3));
   ExpectCountersAgreeWithChunks();
 }
 
@@ -303,6 +68,119 @@ TEST_P(BalanceWorld, AGrantedDrainEndsAndNoDrainTakesTheTrashOrTheRoomForWrites)
     EXPECT_TRUE(std::ranges::all_of(server.disks, TakesNewChunks));
 }
 
+TEST_P(BalanceWorld, ARunOutlastsAnAbsenceAndItsTotalFollowsNewServers) {
+  Build(0.7, 0);
+  AddMachine();
+  const auto filled = static_cast<uint32_t>(machines_.size());
+  const auto leaves_at = static_cast<int>(1 + Below(12));
+  const bool maintenance = Below(2) == 0;
+  ExpectTrue(Rebalance(0, [&](int second) {
+    if (second == leaves_at)
+      maintenance ? (void)Change(proto::SERVER_MAINTENANCE, filled, 600) : Leave(filled);
+    if (second == leaves_at + 20) {
+      EXPECT_THAT(Shown().rebalance().yielding(),
+                  testing::HasSubstr("waits for cs" + std::to_string(filled)));
+    }
+    if (second == leaves_at + 21) maintenance ? (void)Change(proto::SERVER_UNDRAIN, filled) : Return();
+    if (second == leaves_at + 22) AddMachine();
+  }));
+  EXPECT_EQ(away_, 0U);
+}
+
+TEST_P(BalanceWorld, ARunThatEndsWithoutAServerNamesIt) {
+  Build(0.3, 0);
+  AddMachine();
+  const auto filled = static_cast<uint32_t>(machines_.size());
+  EXPECT_THAT(
+      Rebalance(0, [&](int second) { second == 2 ? Leave(filled) : void(); }),
+      testing::StartsWith("as even as it gets, because it ended without cs" + std::to_string(filled)));
+}
+
+TEST_P(BalanceWorld, TheTimeLeftIsRightBesideWritesAndDeletes) {
+  Build(0.7, 0);
+  AddMachine();
+  AdvanceSeconds(2);
+  proto::RebalanceRequest request;
+  request.set_action(proto::REBALANCE_APPLY);
+  request.set_threshold_percent(100 * kModelThreshold);
+  request.set_bytes_per_second(kModelMib / 2);
+  ASSERT_TRUE(h_.core().rebalancer().Change(request, 0).ok());
+  std::vector<double> said;
+  for (; Shown().rebalance().state() != "idle" && said.size() < 5000; AdvanceSeconds(1)) {
+    said.push_back(static_cast<double>(Shown().rebalance().progress().seconds_left()));
+    if (said.size() % 10 != 0) continue;
+    Write(tags_[Below(tags_.size())]);
+    DeleteSome(1);
+  }
+  // Towards the end, seconds for the reports and the last passes count for more than the moves.
+  double worst = 0;
+  for (size_t second = said.size() / 10; second < said.size() * 3 / 4 && said.size() > 100; ++second)
+    worst = std::max(worst, std::abs(said[second] / static_cast<double>(said.size() - second) - 1));
+  RecordProperty("worst_error", std::to_string(worst) + " in " + std::to_string(said.size()));
+  EXPECT_LE(worst, 0.25);
+}
+
+TEST_P(BalanceWorld, AServerThatReturnsAfterARepairKeepsItsReplicas) {
+  Build(0.5, 0);
+  ExpectTrue(Rebalance(0));
+  const auto index = static_cast<uint32_t>(4 + Below(2));
+  std::set<ChunkId> held;
+  for (const auto& [chunk, replica] : h_.replicas(index).all()) held.insert(chunk);
+  Leave(index);
+  AdvanceSeconds(60);
+  ASSERT_EQ(ListedOn(index), 0U);
+  h_.copied.clear();
+  Return();
+  AdvanceSeconds(1);
+  if (Below(2) == 0) FailOver();
+  AdvanceSeconds(40);
+  for (const auto& [target, chunk] : h_.copied) EXPECT_TRUE(target == index && held.contains(chunk));
+  EXPECT_EQ(Shown().health(), "healthy");
+  for (const auto& [server, machine] : machines_) {
+    for (const auto& [chunk, replica] : h_.replicas(server).all())
+      EXPECT_THAT(MembersOf(chunk.value()), testing::Contains(server)) << "a surplus replica stays";
+  }
+  ExpectTrue(Rebalance(0));
+  RecordProperty("copied_of_held", std::to_string(h_.copied.size()) + " of " + std::to_string(held.size()));
+  EXPECT_LE(h_.copied.size(), held.size() / 10 + 5);
+}
+
+TEST_P(BalanceWorld, ARefusedWriteHadNoRoom) {
+  Build(0.8, 86'400);
+  DeleteSome(files_.size() / 4);
+  if (Below(2) == 0) Leave(static_cast<uint32_t>(4 + Below(2)));
+  AdvanceSeconds(2);
+  const uint64_t trash_before = TrashUseOf(h_.core().txn()).bytes;
+  Status refusal;
+  for (int written = 1; refusal.ok(); ++written) {
+    refusal = TryWrite(tags_.back());
+    if (written % 4 == 0) AdvanceSeconds(1);
+    if (!HasEvent("trash.purged-early") || written % 4 != 0) continue;
+    // Between a purge and the next, some server is near its floor.
+    const auto near_floor = [](const auto& each) {
+      return each.second.up && each.second.free_bytes("") < TrashFloorBytes(each.second) + 8 * kModelMib;
+    };
+    EXPECT_TRUE(TrashUseOf(h_.core().txn()).bytes == trash_before ||
+                std::ranges::any_of(h_.core().servers().all(), near_floor));
+  }
+  ASSERT_EQ(refusal.code(), StatusCode::kNoSpace) << refusal.message();
+  // With all of the trash gone that can be deleted, the write must still fail.
+  proto::LogCommand purge;
+  for (const InodeId inode : OldestTrash(h_.core().txn(), {}, 100'000))
+    purge.mutable_trash_purge()->add_inodes(inode.value());
+  h_.core().Apply(purge);
+  AdvanceSeconds(10);
+  std::set<std::string> racks_with_room;
+  for (const auto& [index, machine] : machines_) {
+    for (const auto& [tag, capacity] : machine.disks) {
+      if (index != away_ && Used(index, tag) + 2 * kModelMib < capacity)
+        racks_with_room.insert(racks_ == 0 ? std::to_string(index) : machine.rack);
+    }
+  }
+  EXPECT_LT(racks_with_room.size(), 2U) << refusal.message();
+  EXPECT_THAT(refusal.message(), testing::ContainsRegex("cs[0-9] is full"));
+}
+
 TEST_P(BalanceWorld, ChunksAreCountedAnewWhileTheyChange) {
   Build(0.5, 0);
   CommitPipeline& pipeline = h_.core().parts().pipeline;
@@ -316,10 +194,6 @@ TEST_P(BalanceWorld, ChunksAreCountedAnewWhileTheyChange) {
   ExpectCountersAgreeWithChunks();
 }
 
-int BalanceSeeds() {
-  const char* seeds = std::getenv("CAIRN_BALANCE_SEEDS");  // NOLINT(concurrency-mt-unsafe)
-  return seeds == nullptr ? 12 : std::stoi(seeds);
-}
 INSTANTIATE_TEST_SUITE_P(Seeds, BalanceWorld, testing::Range(0, BalanceSeeds()));
 
 }  // namespace

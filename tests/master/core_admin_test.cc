@@ -304,11 +304,9 @@ TEST_F(CoreAdminTest, TheTrashIsPurgedEarlyAlsoWhileAServerIsDown) {
   ASSERT_EQ(client->Unlink(kRootInode.value(), "f").status().code(), 0u);
   for (proto::DiskInfo& disk : h_.core().servers().Find(ServerId(2))->disks)
     disk.set_free_bytes(disk.reserve_bytes() + 1);
-  AdvanceSeconds(30);
+  AdvanceSeconds(1);
   ASSERT_GT(CountersOf(h_.core().txn()).deleting, 0u);
-  EXPECT_TRUE(InodeExists(h_.core().txn(), InodeId(inode))) << "what was deleted before may be enough";
-  AdvanceSeconds(60);
-  EXPECT_EQ(TrashUseOf(h_.core().txn()).inodes, 0u);
+  EXPECT_FALSE(InTrash(h_.core().txn(), InodeId(inode)));
   EXPECT_TRUE(HasEvent("trash.purged-early"));
 }
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "master/repair/move_governor.h"
+
 namespace cairn::master {
 namespace {
 

@@ -25,7 +25,7 @@ cairn_library(cairn_service_sim
           service/cluster.cc service/cold_seasons.cc service/cold_watch.cc service/feed_user.cc service/lock_user.cc service/move_user.cc
           service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
-          service/late_sync_drill.cc service/late_writer_drill.cc service/master_node.cc service/master_watch.cc service/moved_chunk_drill.cc service/own_process.cc service/power_cut_drill.cc service/read_only_drill.cc service/relay_drill.cc service/times_drill.cc service/turns_drill.cc service/data_set_drill.cc service/replicated_master.cc
+          service/return_drill.cc service/late_sync_drill.cc service/late_writer_drill.cc service/master_node.cc service/master_watch.cc service/moved_chunk_drill.cc service/own_process.cc service/power_cut_drill.cc service/read_only_drill.cc service/relay_drill.cc service/times_drill.cc service/turns_drill.cc service/data_set_drill.cc service/replicated_master.cc
           service/copy_disks.cc service/quota_watch.cc service/restore_drill.cc service/restorer.cc service/server_node.cc service/simulation.cc service/stale_master.cc service/wholeness.cc
   DEPS cairn_sim_workloads cairn_master_seed cairn_model_kv)
 cairn_test_code(cairn_service_sim)  # the time goes to the code that it drives

@@ -162,6 +162,10 @@ TEST_F(ServiceSimulator, ClientsTakeTurnsAtMappingsStreamsAndLocks) {
     EXPECT_GT(sums.marks[mark], 0u) << mark;
 }
 
+TEST_F(ServiceSimulator, AServerReturnsAfterItsReplicasWereReplaced) {
+  EXPECT_GT(Run(Focus::kReturns, 20).marks["a returning server kept a replica"], 0u);
+}
+
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }
 
 TEST_F(ServiceSimulator, ClientsFreezeInsideTheirCalls) {

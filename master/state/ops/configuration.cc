@@ -212,6 +212,9 @@ Status ApplyActivateConfiguration(Context& c, const proto::ActivateConfiguration
   *record.mutable_members() = op.members();
   record.set_write_quorum(op.write_quorum());
   *record.mutable_base() = op.base();
+  const bool unchanged = op.sealed() && !before.has_loss() && before.state() == proto::CHUNK_SEALED &&
+                         FromProto(op.base()) == FromProto(before.sealed()) && op.length() == before.length();
+  record.set_unchanged_in_epoch(unchanged ? op.epoch() : 0);
   record.clear_detail();
   record.clear_loss();
   ClearPending(&record);

@@ -48,6 +48,8 @@ Status ApplySetServerMode(Context& c, const proto::SetServerModeCmd& op) {
   record->set_mode_reason(op.reason());
   record->set_mode_operator(op.operator_());
   record->set_drain_chunks(op.drain_chunks());
+  record->clear_drain_pace();
+  if (op.has_drain_pace()) *record->mutable_drain_pace() = op.drain_pace();
   record->clear_maintenance_until();
   if (op.has_maintenance_until()) *record->mutable_maintenance_until() = op.maintenance_until();
   Save(&c.txn(), Family::kServers, key, *record);

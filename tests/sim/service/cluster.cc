@@ -76,6 +76,8 @@ Mix FitToFocus(Mix mix, const ServiceOptions& options) {
     case Focus::kDataSets:
     case Focus::kTurns:
       return mix & (kFailover | kQuotas | kCold);
+    case Focus::kReturns:
+      return mix & ~(kDrains | kRestore | kQuotas);
     case Focus::kReadOnlyDisks:
       return mix & ~(kDrains | kRestore | kFailover);
     case Focus::kMovedDisks:

@@ -23,6 +23,7 @@
 #include "tests/sim/service/restore_drill.h"
 #include "tests/sim/service/restorer.h"
 #include "tests/sim/service/times_drill.h"
+#include "tests/sim/service/return_drill.h"
 #include "tests/sim/service/turns_drill.h"
 #include "tests/sim/service/wholeness.h"
 
@@ -111,6 +112,7 @@ class Simulation {
     if (focus == Focus::kPowerCuts) return RunPowerCutDrill(cluster_, InUse().site());
     if (focus == Focus::kDataSets) return RunDataSetDrill(cluster_, InUse().site());
     if (focus == Focus::kTurns) return RunTurnsDrill(cluster_, InUse().site());
+    if (focus == Focus::kReturns) return RunReturnDrill(cluster_, InUse().site());
     if (focus == Focus::kTimes) return RunTimesDrill(cluster_, InUse().site());
     if (focus == Focus::kReadOnlyDisks) return RunReadOnlyDrill(cluster_, InUse().site());
     if (focus == Focus::kMovedDisks) return RunAdoptionDrill(cluster_, InUse().site());

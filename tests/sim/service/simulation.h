@@ -45,10 +45,11 @@ namespace cairn::sim::service {
 // kTimes: times_drill.h.
 // kDataSets: data_set_drill.h.
 // kTurns: turns_drill.h.
+// kReturns: return_drill.h.
 // kReadOnlyDisks: read_only_drill.h.
 // kMovedDisks: adoption_drill.h.
-enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions, kLateWriter, kLateSync, kPowerCuts, kTimes, kReadOnlyDisks, kMovedDisks, kDataSets, kTurns };
-inline constexpr Focus kLastFocus = Focus::kTurns;
+enum class Focus : uint8_t { kNone, kMasterPower, kPartition, kHungClient, kAny, kTakeBack, kDisks, kLostSession, kForgottenLease, kLostAnswer, kAdministrators, kForgetfulServer, kEverything, kTruncations, kDestroyedServers, kFullCluster, kStaleMaster, kLapse, kMasters, kMasterDrills, kSnapshots, kFrozenClients, kFrozenRelay, kCalm, kDeafClients, kRotatedRestore, kOneSidedResets, kTrimmers, kVolumes, kConversions, kLateWriter, kLateSync, kPowerCuts, kTimes, kReadOnlyDisks, kMovedDisks, kDataSets, kTurns, kReturns };
+inline constexpr Focus kLastFocus = Focus::kReturns;
 // For `--focus all`. Half of the seeds get a focus that mixes kinds of fault, and the others any.
 Focus FocusOfSeed(uint64_t seed);
 

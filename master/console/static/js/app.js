@@ -10,6 +10,7 @@ import { h, show } from "./dom.js";
 import * as f from "./format.js";
 import { card, head, healthKind, securityMode, tag } from "./parts.js";
 import activity from "../pages/activity.js";
+import capacity from "../pages/capacity.js";
 import chunk from "../pages/chunk.js";
 import events from "../pages/events.js";
 import files from "../pages/files.js";
@@ -30,9 +31,9 @@ import trash from "../pages/trash.js";
 import volumes from "../pages/volumes.js";
 
 const kRoundMs = 2000;
-const kPages = { overview, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
+const kPages = { overview, capacity, topology, masters, servers, server, rebalance, files, chunk, policy, events, sessions,
                  volumes, quotas, snapshots, trash, identities, s3, activity, rollbacks };
-const kNav = [["overview", "Overview"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
+const kNav = [["overview", "Overview"], ["capacity", "Capacity"], ["topology", "Topology"], ["servers", "Servers"], ["masters", "Masters"],
               ["rebalance", "Rebalance"], ["files", "Files"], ["policy", "Policy"], ["volumes", "Volumes"], ["quotas", "Quotas"],
               ["snapshots", "Snapshots"], ["trash", "Trash"], ["identities", "Identities"], ["s3", "S3"],
               ["activity", "Activity"], ["events", "Events"], ["sessions", "Sessions"]];

@@ -1,6 +1,6 @@
 // Lines over time, drawn as SVG: up to two series, which share one axis that begins at zero.
 import { h, s, show } from "./dom.js";
-import { clock } from "./format.js";
+import { clock, date, dateTime } from "./format.js";
 
 const kWidth = 600, kHeight = 132;
 
@@ -24,15 +24,15 @@ function paths(values, x, y) {
 }
 
 // series: [{name, values, format}], times in Unix milliseconds.
-export function chart({ name, times, series, binary = false, seconds }) {
+export function chart({ name, times, series, binary = false, seconds, none = "The first values come within seconds" }) {
   if (times.length < 2) {
-    return h("div", { class: "chart" }, h("p", { class: "empty" }, "The first values come within seconds"));
+    return h("div", { class: "chart" }, h("p", { class: "empty" }, none));
   }
   const end = times[times.length - 1], start = end - seconds * 1000;
   const most = niceMaximum(Math.max(0, ...series.flatMap(({ values }) => values.map((value) => value ?? 0))), binary);
   const x = (i) => (Math.max(0, times[i] - start) / (end - start)) * kWidth;
   const y = (value) => kHeight - (value / most) * (kHeight - 6);
-  const format = series[0].format;
+  const format = series[0].format, [atEdge, atCursor] = seconds > 86400 ? [date, dateTime] : [clock, clock];
   const legend = (at) => series.map((one, k) => h("span", {},
     h("i", { class: k ? "s2" : "" }), `${one.name} `, h("b", {}, one.values[at] === null || one.values[at] === undefined ? "–" : one.format(one.values[at]))));
   const latest = times.length - 1;
@@ -56,7 +56,7 @@ export function chart({ name, times, series, binary = false, seconds }) {
     let cursor = plot.querySelector(".cursor");
     if (!cursor) plot.append(cursor = h("span", { class: "cursor" }));
     cursor.style.left = `${((x(at) / kWidth) * 100).toFixed(2)}%`;
-    show(plot.parentElement.querySelector(".legend"), legend(at), h("span", {}, clock(times[at])));
+    show(plot.parentElement.querySelector(".legend"), legend(at), h("span", {}, atCursor(times[at])));
   };
   plot.onpointerleave = () => {
     plot.querySelector(".cursor")?.remove();
@@ -64,5 +64,5 @@ export function chart({ name, times, series, binary = false, seconds }) {
   };
   plot.handlers = new Set(["onpointermove", "onpointerleave"]);
   return h("div", { class: "chart" }, top, plot,
-           h("div", { class: "times" }, h("span", {}, clock(start)), h("span", {}, clock(end))));
+           h("div", { class: "times" }, h("span", {}, atEdge(start)), h("span", {}, atEdge(end))));
 }

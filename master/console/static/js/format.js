@@ -47,11 +47,12 @@ export const perSecond = (value) => `${value >= 100 ? count(value) : digits(valu
 const kGroups = new Intl.NumberFormat("en-US", { useGrouping: "min2", maximumFractionDigits: 0 });
 export const count = (value) => kGroups.format(n(value));
 
-export function dateTime(unixMs) {
+export function date(unixMs) {
   const at = new Date(n(unixMs));
   const two = (value) => String(value).padStart(2, "0");
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${clock(unixMs)}`;
+  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`;
 }
+export const dateTime = (unixMs) => `${date(unixMs)} ${clock(unixMs)}`;
 export function clock(unixMs) {
   const at = new Date(n(unixMs));
   return [at.getHours(), at.getMinutes(), at.getSeconds()].map((part) => String(part).padStart(2, "0")).join(":");

@@ -56,17 +56,32 @@ export function bar(share, { thin = false, label = "", kind, rest = 0, mark } = 
            mark !== undefined && h("i", { class: "mark", style: { left: width(mark) } }));
 }
 
-// Space of disks: what chunks take, what others take, what is free.
+// Space of disks, for every page: what chunks take, Cairn's overhead, what others take, and what is free above the reserves.
+// As in the status, a file system counts once, and a failed disk not at all.
 export function space(disks) {
-  const sum = (field) => disks.reduce((total, disk) => total + f.n(disk[field]), 0);
-  const total = sum("total_bytes"), free = sum("free_bytes"), used = sum("used_bytes");
-  const others = Math.max(0, total - free - used);
-  return { total, free, used, usedShare: total ? used / total : 0, othersShare: total ? others / total : 0, others };
+  const working = disks.filter((disk) => !["failed", "read-only", "missing"].includes(disk.state));
+  const its = { total: 0, free: 0, used: 0, own: 0, others: 0 }, systems = new Map();
+  for (const disk of working) {
+    const key = disk.file_system || disk;
+    systems.set(key, { ...disk, used: (systems.get(key)?.used ?? 0) + f.n(disk.used_bytes) });
+  }
+  for (const { used, dedicated, total_bytes: total, free_bytes: free, reserve_bytes: reserve } of systems.values()) {
+    const kept = Math.min(f.n(free), f.n(reserve)), rest = Math.max(0, f.n(total) - f.n(free) - used);
+    its.total += f.n(total);
+    its.free += f.n(free) - kept;
+    its.used += used;
+    its.own += kept + (dedicated ? rest : 0);
+    its.others += dedicated ? 0 : rest;
+  }
+  return its;
 }
+export const takenText = (its) =>
+  `${f.bytes(its.used)} by chunks, ${f.bytes(its.own)} of overhead${its.others ? `, ${f.bytes(its.others)} by others` : ""}`;
 export function spaceBar(disks, options = {}) {
   const its = space(disks);
-  return bar(its.usedShare, { ...options, rest: its.othersShare,
-                              label: `${f.bytes(its.used)} of chunks, ${f.bytes(its.others)} of others, ${f.bytes(its.free)} free of ${f.bytes(its.total)}` });
+  const share = (bytes) => (its.total ? bytes / its.total : 0);
+  return bar(share(its.used), { ...options, rest: share(its.own + its.others),
+                                label: `${takenText(its)}; ${f.bytes(its.free)} free of ${f.bytes(its.total)}` });
 }
 
 export const securityMode = (status) => status.security || "open";

@@ -1,7 +1,7 @@
 // How full servers are and should be: a line for each, sortable, which unfolds into its disks.
 import { h } from "./dom.js";
 import * as f from "./format.js";
-import { bar, diskKind, dot, place, serverKind, serverLink, table } from "./parts.js";
+import { bar, diskKind, dot, place, serverKind, serverLink, space, table } from "./parts.js";
 
 const view = { by: "Server", descending: false, unfolded: new Set() };
 const collator = new Intl.Collator("en", { numeric: true });
@@ -36,7 +36,7 @@ const kShared = [
   { title: "Server", text: true, key: (row) => row.path ?? f.serverName(row.id), cell: name },
   { title: "Rack", key: (row) => row.rack, cell: (row) => row.rack },
   { title: "Class", key: (row) => row.classes, cell: (row) => row.classes || "–" },
-  { title: "Capacity", num: true, wide: true, key: (row) => row.capacity, cell: (row) => f.bytes(row.capacity) },
+  { title: "Capacity", num: true, wide: true, key: (row) => row.size, cell: (row) => f.bytes(row.size) },
   { title: "Used", key: (row) => share(row, "used"),
     cell: (row) => h("span", { class: "row nowrap" }, bar(share(row, "used") ?? 0, { mark: share(row, "target") }), percent(row, "used")) },
   { title: "Target", num: true, key: (row) => share(row, "target"), cell: (row) => percent(row, "target") },
@@ -71,9 +71,9 @@ function draw(columns, servers, redraw) {
 function aboutServer(server) {
   const note = server.state !== "up" ? server.state : server.mode !== "in service" ? server.mode
     : server.disks.some((disk) => diskKind(disk.state) === "bad") && "bad disk";
-  return { id: server.server, rack: place(server), classes: classesOf(server.disks), kind: serverKind(server), note };
+  return { id: server.server, size: space(server.disks).total, rack: place(server), classes: classesOf(server.disks), kind: serverKind(server), note };
 }
-const aboutDisk = (disk) => disk && { classes: classesOf([disk]), kind: diskKind(disk.state), note: disk.state !== "ok" && disk.state };
+const aboutDisk = (disk) => disk && { size: space([disk]).total, classes: classesOf([disk]), kind: diskKind(disk.state), note: disk.state !== "ok" && disk.state };
 
 // An older leader sends no targets, which arrive as zeros.
 const targetOf = (use, plan) => (use && plan.servers.some((one) => f.n(one.target_bytes)) ? f.n(use.target_bytes) : undefined);

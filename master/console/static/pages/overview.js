@@ -3,7 +3,7 @@ import { chart } from "../js/chart.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
 import { kRanges, Series } from "../js/history.js";
-import { bar, card, counts, diskNotes, dot, eventRow, facts, head, healthKind, segments, serverKind, serverLink, space, tag, securityMode } from "../js/parts.js";
+import { bar, card, counts, diskNotes, dot, eventRow, facts, head, healthKind, segments, serverKind, serverLink, space, spaceBar, tag, takenText, securityMode } from "../js/parts.js";
 
 const history = new Series();
 const state = { seconds: 300 };
@@ -29,16 +29,15 @@ function health(status) {
 
 function capacity(status) {
   const all = f.n(status.usable_bytes), free = f.n(status.usable_free_bytes);
-  // Not the sum of what disks report: servers may share one.
-  const raw = f.n(status.raw_bytes), chunks = space(status.servers.flatMap((server) => server.disks)).used;
-  const others = Math.max(0, raw - f.n(status.raw_free_bytes) - chunks);
+  const disks = status.servers.flatMap((server) => server.disks), raw = space(disks);
   return card("Capacity", `${status.root_policy.replicas} copies, ${status.root_policy.write_quorum} confirm a write`,
     h("div", { class: "stack" },
       h("p", { class: "big" }, f.bytes(free), h("small", {}, ` free of ${f.bytes(all)} usable`)),
-      bar(raw ? chunks / raw : 0, { rest: raw ? others / raw : 0, label: `${f.bytes(chunks)} of chunks, ${f.bytes(others)} of others` }),
+      spaceBar(disks),
       figures([
-        ["Raw", `${f.bytes(status.raw_free_bytes)} free of ${f.bytes(status.raw_bytes)}`],
-        ["Taken", `${f.bytes(chunks)} by chunks, ${f.bytes(others)} by others`],
+        ["Raw", `${f.bytes(raw.free)} free of ${f.bytes(raw.total)}`],
+        ["Taken", takenText(raw)],
+        f.n(status.full_unix_seconds) > 0 && ["Full on", h("a", { href: "#/capacity" }, f.date(f.n(status.full_unix_seconds) * 1000))],
         ["Content", `${f.plural(status.inodes, "inode")}, ${f.plural(status.chunks, "chunk")}`],
         ["Trash", f.n(status.trash_files) ? `${f.bytes(status.trash_bytes)} in ${f.plural(status.trash_files, "file")}` : "empty"],
       ])));
@@ -67,7 +66,7 @@ function work(status) {
   const balance = status.rebalance;
   return card("Repair and balance", null, h("div", { class: "stack" },
     figures([
-      ["Copies", `${f.count(status.repairs_running)} running, ${f.count(status.repairs_queued)} queued`],
+      ["Copies", h("a", { href: "#/rebalance" }, `${f.count(status.repairs_running)} running, ${f.count(status.repairs_queued)} queued`)],
       ["Repaired", `${f.plural(status.repaired_chunks, "chunk")}, ${f.bytes(f.n(status.repaired_bytes) - f.n(status.moved_bytes))} sent`],
       ["Outvoted", f.plural(status.replicas_outvoted, "replica")],
       ["Disputed", f.plural(status.chunks_disputed, "chunk")],

@@ -3,7 +3,7 @@ import { get, post } from "../js/api.js";
 import { confirmChange, toast } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
-import { bar, card, flushCard, head, tag } from "../js/parts.js";
+import { bar, card, flushCard, head, serverLink, table, tag } from "../js/parts.js";
 import { planSummary, planTable, useTable } from "../js/use_table.js";
 
 const kTargetsPeriodMs = 30000;
@@ -28,7 +28,7 @@ function targetsText({ without_names: anonymous, rebalance: balance }) {
   if (anonymous) return "Log in to see the targets";
   if (targets.problem) return `No targets: ${targets.problem}`;
   if (balance.scope && balance.state !== "idle") return "The targets are for all servers and files, not for this plan's scope";
-  return "A target is the use that racks, classes and policies let a server reach";
+  return "A target is the share of its room for chunks that racks, classes and policies let a server reach";
 }
 
 async function parseRate(rate) {
@@ -125,7 +125,7 @@ function stateCard(balance) {
     ["Scope", balance.scope || (balance.state === "idle" ? null : "all servers and files")],
     ["Rate", `${f.n(balance.bytes_per_second) ? f.rate(balance.bytes_per_second) : "paced by the disks"}${running ? `, now ${f.rate(balance.effective_bytes_per_second)}` : ""}`],
     ["Time left", f.n(balance.progress?.seconds_left) ? f.about(balance.progress.seconds_left) : null],
-    ["Yields", balance.yielding],
+    ["Waits", balance.yielding],
     ["Automatic", balance.automatic ? `beyond ${balance.automatic_threshold_percent} % of spread` : "off"],
     ["Window", balance.window ? `${balance.window}${balance.in_window ? "" : " (not now)"}` : "always"],
   ];
@@ -134,6 +134,24 @@ function stateCard(balance) {
       planned > 0 && balance.state !== "idle" && h("span", { class: "grow" }, bar(moved / planned, { kind: "", label: f.percent(moved, planned) })),
       h("span", { class: "muted" }, `spread ${balance.spread_percent.toFixed(2)} % between the fullest and the emptiest server`)),
     h("p", { class: "details small" }, details.map(([name, value]) => value && h("span", {}, h("span", { class: "muted" }, name), " ", value)))));
+}
+
+const kFlowKinds = { repair: "repair", drain: "drain", rebalance: "rebalancing", return: "a returned server", policy: "a policy" };
+
+function movingNow({ copy_flows: flows = [] }) {
+  return flushCard("Moving now", "the largest groups of copies between servers", h("div", { class: "dense" }, table(
+    [{ title: "For" }, { title: "From" }, { title: "To" }, { title: "Chunks", num: true }, { title: "Size", num: true }],
+    flows.map((flow) => [kFlowKinds[flow.kind] ?? flow.kind, serverLink(flow.source), serverLink(flow.target), f.count(flow.chunks), f.bytes(flow.bytes)]),
+    "No copy is under way")));
+}
+
+function pastRuns({ past = [] }) {
+  return flushCard("Past runs", null, h("div", { class: "dense" }, table(
+    [{ title: "Ended" }, { title: "Took", num: true }, { title: "Started", wide: true }, { title: "Moved", num: true }, { title: "Spread", num: true }, { title: "Result", text: true }],
+    past.toReversed().map((run) => [h("span", { class: "nowrap" }, f.dateTime(f.n(run.ended_unix_seconds) * 1000)),
+      f.about(f.n(run.ended_unix_seconds) - f.n(run.started_unix_seconds)), run.by_hand ? "by hand" : "automatically",
+      f.bytes(run.moved_bytes), `${run.spread_percent.toFixed(2)} %`, run.result]),
+    "None has ended yet")));
 }
 
 function planForm(servers, refresh, render) {
@@ -167,6 +185,7 @@ export default {
       state.plan
         ? [limitNote(state.plan), flushCard("Planned", planText(state.plan), planTable(status.servers, state.plan, render))]
         : flushCard("Servers", targetsText(status), useTable(status.servers, targets.plan, render)),
+      !state.plan && [movingNow(status), pastRuns(balance)],
     ];
   },
 };

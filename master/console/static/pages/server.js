@@ -5,7 +5,7 @@ import { confirmChange } from "../js/dialogs.js";
 import { h } from "../js/dom.js";
 import * as f from "../js/format.js";
 import { kRanges, Series } from "../js/history.js";
-import { bar, card, diskKind, empty, facts, flushCard, head, hostName, impactView, modeText, segments, spaceBar, stateTag, table, tag } from "../js/parts.js";
+import { bar, card, diskKind, empty, facts, flushCard, head, hostName, impactView, modeText, segments, space, spaceBar, stateTag, table, tag } from "../js/parts.js";
 
 const state = { seconds: 300, series: null };
 
@@ -28,16 +28,25 @@ async function parseSeconds(text) {
   return value;
 }
 
+async function parsePace({ rate = "", window = "" }) {
+  const { value, warning } = rate.trim() ? await get("parse", { rate }) : { value: "0" };
+  if (warning) throw new Error(warning);
+  return { bytes_per_second: value, window: window.trim() };
+}
+
 function change(id, action, refresh) {
   const { verb, text, preview, danger } = kActions[action];
   const body = async (its, more) => ({
     server: id, action, quick: true, reason: its.reason || "", force: Boolean(its.force) && !more.preview,
     seconds: action === "SERVER_MAINTENANCE" ? await parseSeconds(its.duration) : "0", ...more,
+    ...action === "SERVER_DRAIN" && { pace: await parsePace(its) },
   });
   confirmChange({
     title: `${verb} ${f.serverName(id)}`, text, danger, label: verb.split(" ")[0] === "Maintenance" ? "Begin maintenance" : verb,
     fields: (its, again) => [
       action === "SERVER_MAINTENANCE" && input("For how long (30m, 2h, 1d)", "duration", its, again, { required: true }),
+      action === "SERVER_DRAIN" && [input("Rate per second (64MiB; empty: as fast as repair)", "rate", its, again),
+        input("Only within this window (22:00-06:00; empty: always)", "window", its, again)],
       action !== "SERVER_UNDRAIN" && input("Reason, for the event log", "reason", its, again),
       its.refused && force(its, again),
     ],
@@ -67,7 +76,10 @@ function actions(server, refresh) {
 function drain(server, chunks) {
   const start = f.n(server.drain_chunks_at_start), left = f.n(chunks.chunks);
   if (server.mode !== "draining" && server.mode !== "drained") return null;
-  return card("Drain", server.mode === "drained" ? "it is empty" : f.n(chunks.eta_seconds) ? `about ${f.about(chunks.eta_seconds)} left` : null,
+  const { bytes_per_second: rate, window } = server.drain_pace ?? {};
+  const aside = [f.n(rate) && `at most ${f.rate(rate)}`, window && `only ${window}${server.drain_paused ? " (not now)" : ""}`,
+    f.n(chunks.eta_seconds) && !server.drain_paused && `about ${f.about(chunks.eta_seconds)} left`].filter(Boolean).join(", ");
+  return card("Drain", server.mode === "drained" ? "it is empty" : aside,
     h("div", { class: "stack" },
       h("p", {}, `${f.plural(left, "chunk")} (${f.bytes(chunks.bytes)}) still on it, ${f.count(chunks.moved)} of ${f.count(start)} moved`),
       bar(start ? f.n(chunks.moved) / start : 1, { kind: "", label: f.percent(f.n(chunks.moved), start) }),
@@ -120,6 +132,7 @@ export default {
         ["Host", h("span", { title: `machine id ${server.host_id}` }, hostName(server))],
         ["Version", server.version],
         ["Chunks", `${f.count(server.chunks)} (${f.bytes(data.chunks.bytes)})`],
+        ["Space", `${f.bytes(space(server.disks).free)} free of ${f.bytes(space(server.disks).total)}`],
         ["Clients wait", [["a read", server.read_ms], ["a write", server.write_ms], ["a sync", server.sync_ms]]
           .filter(([, took]) => took > 0).map(([what, took]) => `${f.ms(took)} for ${what}`).join(", ") || "nobody asked lately"],
         ["Unreachable", server.unreachable],
@@ -130,10 +143,10 @@ export default {
       drain(server, data.chunks),
       flushCard("Disks", f.plural(server.disks.length, "disk"), h("div", { class: "dense" }, table(
         [{ title: "Path", text: true }, { title: "State" }, { title: "Tags", wide: true }, { title: "Chunks", num: true }, { title: "Use" },
-         { title: "Stored", num: true }, { title: "Free", num: true }, { title: "Size", num: true }],
+         { title: "Stored", num: true }, { title: "Free", num: true }, { title: "Capacity", num: true }],
         server.disks.map((disk) => [[h("code", {}, disk.path), disk.problem && h("p", { class: "small muted" }, disk.problem)],
           tag(diskKind(disk.state), disk.state), disk.storage_class || "–", f.count(disk.chunks), spaceBar([disk]),
-          f.bytes(disk.used_bytes), f.bytes(disk.free_bytes), f.bytes(disk.total_bytes)]),
+          f.bytes(disk.used_bytes), f.bytes(space([disk]).free), f.bytes(space([disk]).total)]),
         "No disks are known: it has not registered since the master started"))),
       charts(render),
     ];

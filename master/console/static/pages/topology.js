@@ -27,8 +27,9 @@ function whatIf(title, request) {
 const whatIfButton = (title, request) =>
   h("button", { class: "quiet small", type: "button", onclick: () => whatIf(title, request) }, "What if it is lost?");
 
+const freeText = (disks) => `${f.bytes(space(disks).free)} free of ${f.bytes(space(disks).total)}`;
+
 function node(server, allDisks) {
-  const its = space(server.disks);
   return h("a", { class: `node ${serverKind(server)}`, href: `#/server/${server.server}`, "data-key": server.server },
     h("span", { class: "row" }, dot(serverKind(server)), h("b", {}, f.serverName(server.server)),
       h("span", { class: "muted" }, [server.state, server.mode].filter((one) => one !== "up" && one !== "in service").join(", "))),
@@ -39,10 +40,10 @@ function node(server, allDisks) {
       h("span", { class: "row between" },
         h("span", { class: "row" }, disk.state !== "ok" && dot(diskKind(disk.state)), h("span", { class: "mono" }, disk.path.split("/").slice(-2).join("/")),
           disk.state !== "ok" && disk.state),
-        h("span", { class: "nowrap" }, `${f.bytes(disk.free_bytes)} free of ${f.bytes(disk.total_bytes)}`)),
+        h("span", { class: "nowrap" }, freeText([disk]))),
       spaceBar([disk], { thin: true }))),
     server.disks.length === 0 && h("span", { class: "muted small" }, "no disks known yet"),
-    server.disks.length > 1 && h("span", { class: "muted small" }, `${f.bytes(its.free)} free on ${server.disks.length} disks`));
+    server.disks.length > 1 && h("span", { class: "muted small" }, `${freeText(server.disks)} on ${server.disks.length} disks`));
 }
 
 export default {
@@ -53,7 +54,7 @@ export default {
     return [
       head("Topology", h("label", { class: "check" },
         h("input", { type: "checkbox", name: "disks", checked: allDisks, onchange: (event) => { state.allDisks = event.target.checked; render(); } }), "Also healthy disks")),
-      h("p", { class: "muted small" }, "Bars: chunks of Cairn in colour, other files on the same disk in grey."),
+      h("p", { class: "muted small" }, "Bars: chunks of Cairn in colour, overhead and other files in grey."),
       grouped(status.servers, (server) => server.zone).map(([zone, members]) =>
         h("section", { class: "zone card", "data-key": zone },
           h("div", { class: "row between" }, h("h2", {}, zone ? `Zone ${zone}` : "No zone given", " ",
@@ -61,7 +62,8 @@ export default {
             zone && whatIfButton(`Without zone ${zone}`, { zones: [zone] })),
           h("div", { class: "racks" }, grouped(members, (server) => server.rack).map(([rack, inRack]) =>
             h("div", { class: "rack", "data-key": rack },
-              h("div", { class: "row between" }, h("h3", {}, rack ? `Rack ${rack}` : "No rack given"),
+              h("div", { class: "row between" }, h("h3", {}, rack ? `Rack ${rack}` : "No rack given", " ",
+                h("span", { class: "muted small" }, freeText(inRack.flatMap((server) => server.disks)))),
                 rack && whatIfButton(`Without rack ${rack}`, { racks: [rack] })),
               h("div", { class: "nodes" }, inRack.map((server) => node(server, allDisks)))))))),
     ];
