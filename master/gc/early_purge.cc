@@ -19,9 +19,7 @@ namespace cairn::master {
 namespace {
 
 constexpr int64_t kFreeingNanos = 5 * kNanosPerSecond;  // from a purge to the report of its room
-// How long a chunkserver may take to give back what it has erased.
-constexpr int64_t kGivingBackNanos = 15 * kNanosPerSecond;
-constexpr size_t kMostPurging = 4096;  // files whose deletes are under way
+constexpr size_t kMostPurging = 4096;                   // files whose deletes are under way
 constexpr size_t kPurgedAtOnce = 512;
 constexpr size_t kSampledChunks = 64;  // of one file
 
@@ -34,43 +32,18 @@ bool TakesWrites(const ServerInfo& server) {
 
 }  // namespace
 
-void EarlyPurge::NoteReport(const ServerInfo& server) {
+uint64_t EarlyPurge::WrittenLately(const ServerInfo& server) {
   std::deque<Report>& reports = reports_[server.id];
-  if (!reports.empty() && reports.back().heard_ns == server.heard_ns) return;
-  while (!reports.empty() &&
-         reports.front().heard_ns < std::max(server.registered_ns, server.heard_ns - kGivingBackNanos))
-    reports.pop_front();
-  Report& report = reports.emplace_back(Report{server.heard_ns, server.traffic.written_bytes(), 0, 0});
-  for (const proto::DiskInfo& disk : server.disks) {
-    report.used_bytes += disk.failed() ? 0 : disk.used_bytes();
-    report.free_bytes += disk.failed() ? 0 : disk.free_bytes();
-  }
-}
-
-uint64_t EarlyPurge::WrittenLately(ServerId server) const {
-  const std::deque<Report>& reports = reports_.at(server);
-  const int64_t since_ns =
-      std::max(reports.back().heard_ns - kFreeingNanos, deps_.servers.Find(server)->registered_ns + 1);
-  const auto first = std::ranges::lower_bound(reports, since_ns, {}, &Report::heard_ns);
-  return first == reports.end() ? 0 : Less(reports.back().written_bytes, first->written_bytes);
+  if (reports.empty() || reports.back().heard_ns != server.heard_ns)
+    reports.push_back({server.heard_ns, server.traffic.written_bytes()});
+  const int64_t since_ns = std::max(server.heard_ns - kFreeingNanos, server.registered_ns + 1);
+  while (reports.size() > 1 && reports.front().heard_ns < since_ns) reports.pop_front();
+  return Less(reports.back().written_bytes, reports.front().written_bytes);
 }
 
 uint64_t EarlyPurge::BeingFreed(ServerId server) const {
-  // An erased chunk is neither used nor free until its space is given back.
-  uint64_t erased = 0;
-  uint64_t fell = 0;
-  if (const auto reports = reports_.find(server); reports != reports_.end()) {
-    const Report& last = reports->second.back();
-    for (const Report& report : reports->second) {
-      fell = std::max(fell, Less(report.used_bytes + report.free_bytes, last.used_bytes + last.free_bytes));
-      // Without this bound, other programs' files on the disk would pass for erased chunks.
-      erased = std::max(
-          erased, Less(report.used_bytes + Less(last.written_bytes, report.written_bytes), last.used_bytes));
-    }
-  }
   const auto purged = purged_bytes_.find(server);
-  return (purged == purged_bytes_.end() ? 0 : purged->second) + deps_.erasure.Freeing(server) +
-         std::min(erased, fell);
+  return (purged == purged_bytes_.end() ? 0 : purged->second) + deps_.erasure.Freeing(server);
 }
 
 bool EarlyPurge::RoomIsComing(const ServerSet& allowed) const {
@@ -99,14 +72,14 @@ void EarlyPurge::UpdateNeeds() {
   needs_.clear();
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!TakesWrites(server)) continue;
-    NoteReport(server);
+    const uint64_t written = WrittenLately(server);
     const uint64_t missing = MissingRoom(server);
     if (missing == 0) continue;
     short_of_space_ = true;
     const uint64_t coming = BeingFreed(id);
     const auto aim = aims.find(id);
     if (aim == aims.end() && coming >= missing) continue;
-    const uint64_t beyond = aim != aims.end() ? aim->second : WrittenLately(id);
+    const uint64_t beyond = aim != aims.end() ? aim->second : std::min(written, 2 * TrashFloorBytes(server));
     if (coming >= missing + beyond) continue;
     aims_[id] = beyond;
     needs_[id] = missing + beyond - coming;

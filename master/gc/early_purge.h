@@ -2,7 +2,7 @@
 // bytes on it, until those and what is being freed anyway cover what is missing.
 //
 // Freed room reaches the master some seconds after the purge, so the aim includes what clients wrote to the
-// server in such a time, and writes that find no place wait for it.
+// server in such a time, up to twice the floor, and writes that find no place wait for it.
 //
 // Thread-safety: core thread only.
 #pragma once
@@ -48,16 +48,14 @@ class EarlyPurge {
   struct Report {
     int64_t heard_ns;
     uint64_t written_bytes;
-    uint64_t used_bytes;
-    uint64_t free_bytes;
   };
   struct Purged {
     Bytes bytes;
     int64_t counts_until_ns = 0;  // at least
   };
 
-  void NoteReport(const ServerInfo& server);
-  uint64_t WrittenLately(ServerId server) const;
+  // Call periodically.
+  uint64_t WrittenLately(const ServerInfo& server);
   // What is purged, deleted or erased, and not free yet.
   uint64_t BeingFreed(ServerId server) const;
   void UpdateNeeds();

@@ -50,6 +50,7 @@ void BalanceLoop::BeginPass(int64_t now_ns) {
 
 void BalanceLoop::BeginPart(int64_t now_ns) {
   survey_.reset();
+  forecasts_.clear();
   model_.emplace(Reports(part()), threshold_percent_);
   finder_.Rewind();
   next_survey_ns_ = now_ns;
@@ -61,8 +62,9 @@ void BalanceLoop::Update(int64_t now_ns, bool at_rest) {
     const std::vector<BalanceServer> reports = Reports(part());
     if (!model_->SameServers(reports)) BeginPart(now_ns);
     model_->Update(reports);
-    if (now_ns >= next_survey_ns_ && !survey_ && !model_->Balanced())
-      survey_.emplace(meta_, finder_, part(), &*model_);
+    const bool surveys = now_ns >= next_survey_ns_ && !survey_ && !model_->Balanced();
+    if (surveys) survey_.emplace(meta_, finder_, part(), &*model_);
+    UpdateForecasts(surveys);
     if (survey_) next_survey_ns_ = now_ns + kSurveyPeriodNanos;
     if (survey_ || !at_rest || model_->Source()) return;
     if (limited_by_.empty() && !BalanceModel(reports, threshold_percent_).Balanced())
@@ -76,20 +78,41 @@ void BalanceLoop::Update(int64_t now_ns, bool at_rest) {
   }
 }
 
+void BalanceLoop::UpdateForecasts(bool anew) {
+  if (anew) forecasts_.clear();
+  for (size_t later = part_ + 1; later < parts_.size(); ++later) {
+    const std::vector<BalanceServer> reports = Reports(parts_[later]);
+    if (forecasts_.contains(later) && forecasts_.at(later).model.SameServers(reports)) {
+      forecasts_.at(later).model.Update(reports);
+      continue;
+    }
+    forecasts_.erase(later);
+    Forecast& forecast = forecasts_.emplace(later, Forecast{{reports, threshold_percent_}}).first->second;
+    forecast.survey.emplace(meta_, finder_, parts_[later], &forecast.model);
+  }
+}
+
 std::optional<uint64_t> BalanceLoop::BytesLeft() {
   if (!model_) return 0;
-  if (!model_->surveyed() && !model_->Balanced()) return std::nullopt;
-  const uint64_t of_part = model_->Source() ? model_->BytesToBalance() : 0;
-  uint64_t of_classes = of_part;
-  for (size_t later = part_ + 1; later + 1 < parts_.size(); ++later)
-    of_classes += BalanceModel(Reports(parts_[later]), threshold_percent_).BytesToBalance();
-  if (part_ + 1 == parts_.size()) return of_part;
+  if (survey_ && !model_->surveyed()) return std::nullopt;
+  uint64_t of_classes = model_->Source() ? model_->BytesToBalance() : 0;
+  uint64_t of_all = 0;
+  for (const auto& [later, forecast] : forecasts_) {
+    if (forecast.survey) return std::nullopt;
+    (later + 1 == parts_.size() ? of_all : of_classes) += forecast.model.BytesToBalance();
+  }
   // The last part compares all disks, so the moves of the classes count towards it.
-  return std::max(of_classes, BalanceModel(Reports(parts_.back()), threshold_percent_).BytesToBalance());
+  return std::max(of_classes, of_all);
 }
 
 bool BalanceLoop::Survey() {
-  if (!survey_ || !model_) return false;
+  if (!model_) return false;
+  for (auto& [later, forecast] : forecasts_) {
+    if (!forecast.survey) continue;
+    if (!forecast.survey->Step()) forecast.survey.reset();
+    return true;
+  }
+  if (!survey_) return false;
   if (survey_->Step()) return true;
   survey_.reset();
   // Writes push a server at the edge of the threshold over it again, so each pass aims a little further

@@ -41,6 +41,13 @@ class BalanceLoop {
   const std::string& limited_by() const { return limited_by_; }
 
  private:
+  // The goals of a later part, which only the total needs.
+  struct Forecast {
+    BalanceModel model;
+    std::optional<GoalSurvey> survey = {};
+  };
+
+  void UpdateForecasts(bool anew);
   std::vector<BalanceServer> Reports(const BalanceScope& part);
   void BeginPass(int64_t now_ns);
   void BeginPart(int64_t now_ns);
@@ -58,6 +65,7 @@ class BalanceLoop {
   bool moved_ = false;  // in this pass
   std::optional<BalanceModel> model_;
   std::optional<GoalSurvey> survey_;
+  std::map<size_t, Forecast> forecasts_;  // by part
   int64_t next_survey_ns_ = 0;
   std::string limited_by_;
   // The largest seen, by class, server and number of disks.

@@ -54,11 +54,12 @@ bool Readmissions::Offer(ServerId server, const replication::ReplicaInfo& copy) 
 
 void Readmissions::Tick() {
   ledger_.Expire(deps_.servers);
+  if (running_ == 0 && ledger_.all_reported()) awaits_reports_ = false;
   StartSome();
 }
 
 void Readmissions::StartSome() {
-  while (!waiting_.empty() && deps_.repair.settled() && !deps_.time.overloaded()) {
+  while (!waiting_.empty() && !awaits_reports_ && deps_.repair.settled() && !deps_.time.overloaded()) {
     const Offered offered = waiting_.front();
     const Outcome outcome = TryToStart(offered);
     if (outcome == Outcome::kLater) return;
@@ -100,6 +101,15 @@ ServerId Readmissions::MemberToReplace(const Offered& offered, const proto::Chun
   return out;
 }
 
+// The ledger may count again what the reports include. But among even servers every copy is such a close
+// call.
+bool Readmissions::AwaitsReports() {
+  constexpr int64_t kBetweenWaitsNanos = 10 * kNanosPerSecond;
+  if (deps_.time.now() < next_wait_ns_) return false;
+  next_wait_ns_ = deps_.time.now() + kBetweenWaitsNanos;
+  return awaits_reports_ = true;
+}
+
 Readmissions::Outcome Readmissions::TryToStart(const Offered& offered) {
   const ChunkId chunk = WholeChunkOf(offered.copy.chunk);
   const auto record = ChunkRecordOf(deps_.meta, chunk);
@@ -112,9 +122,8 @@ Readmissions::Outcome Readmissions::TryToStart(const Offered& offered) {
   if (!out) return Outcome::kDeclined;
   // Its own usage includes all that it has brought, so it loses copies only while it would be the fullest.
   const double own = Fullness(offered.server, facts.storage_class, ledger_.Leaving(offered.server));
-  if (Fullness(out, facts.storage_class, ledger_.Leaving(out)) < own) {
-    // The ledger may count again what the reports include.
-    if (Fullness(out, facts.storage_class, 0) >= own) return Outcome::kLater;
+  if (Fullness(out, facts.storage_class, ledger_.Leaving(out)) <= own) {
+    if (Fullness(out, facts.storage_class, 0) > own && AwaitsReports()) return Outcome::kLater;
     ledger_.Begin(offered.server, offered.server, facts.bytes);
     ledger_.End(offered.server, offered.server, facts.bytes, deps_.time.now());
     return Outcome::kDeclined;

@@ -42,6 +42,7 @@ class Readmissions {
   enum class Outcome : uint8_t { kStarted, kDeclined, kLater };
 
   void StartSome();
+  bool AwaitsReports();
   Outcome TryToStart(const Offered& offered);
   // The fullest member that the copy may replace; zero: none.
   ServerId MemberToReplace(const Offered& offered, const proto::ChunkRecord& record,
@@ -52,6 +53,8 @@ class Readmissions {
   std::deque<Offered> waiting_;
   size_t running_ = 0;
   bool armed_ = false;
+  bool awaits_reports_ = false;
+  int64_t next_wait_ns_ = 0;
   MoveLedger ledger_;
   std::map<uint64_t, ServerId> family_sources_;  // bounded
 };

@@ -314,7 +314,7 @@ void Rebalancer::Measure(bool waits) {
     return;
   }
   meter_.Update(deps_.time.now(),
-                record.planned_bytes() - std::min(record.planned_bytes(), record.moved_bytes()));
+                record.planned_bytes() - std::min(record.planned_bytes(), record.moved_bytes()), record.moved_bytes());
   rate_.Update(deps_.time.now(), record.moved_bytes());
 }
 

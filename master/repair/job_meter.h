@@ -16,11 +16,11 @@ namespace cairn::master {
 
 class JobMeter {
  public:
-  // Call periodically. With nothing left the job is over.
-  void Update(int64_t now_ns, uint64_t left) {
+  // Call periodically. With nothing left the job is over. `done` steadies the speed if `left` is an estimate.
+  void Update(int64_t now_ns, uint64_t left, uint64_t done = 0) {
     total_ = left == 0 ? 0 : std::max(total_, left);
-    latest_ = {now_ns, left};
-    if (left == 0 || left > older_.left) {
+    latest_ = {now_ns, left, done};
+    if (left == 0 || older_.left == 0 || (left > older_.left && done == older_.done)) {
       began_ns_ = now_ns;
       older_ = newer_ = latest_;
     } else if (now_ns - newer_.at_ns >= std::max(kLeastWindowNanos, (now_ns - began_ns_) / 4)) {
@@ -29,8 +29,9 @@ class JobMeter {
   }
 
   double per_second() const {
-    if (latest_.left >= older_.left || latest_.at_ns == older_.at_ns) return 0;
-    return static_cast<double>(older_.left - latest_.left) * 1e9 /
+    if (latest_.at_ns == older_.at_ns) return 0;
+    const double shrunk = static_cast<double>(older_.left) - static_cast<double>(latest_.left);
+    return std::max(shrunk, 0.9 * static_cast<double>(latest_.done - older_.done)) * 1e9 /
            static_cast<double>(latest_.at_ns - older_.at_ns);
   }
   // 0: not known.
@@ -56,6 +57,7 @@ class JobMeter {
   struct Sample {
     int64_t at_ns = 0;
     uint64_t left = 0;
+    uint64_t done = 0;
   };
 
   uint64_t total_ = 0;

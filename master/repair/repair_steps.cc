@@ -126,6 +126,8 @@ RepairSteps::Places RepairSteps::PlacesFor(const RepairPlan& plan, uint64_t leng
     const auto least = [&](ServerId a, ServerId b) { return cost(a) < cost(b); };
     const bool batched = length <= kSmallChunkBytes && plan.bytes_per_second == 0 && deps_.options.repair_bytes_per_second == 0;
     if (!batched) places.weight = std::max(places.weight, RepairLimits::kAlone);
+    // Copies that share a slot's rate begin at once, so slow ones would come in bursts.
+    if (const uint64_t rate = deps_.options.repair_bytes_per_second; rate != 0 && length > rate / 2) places.weight = RepairLimits::kFull;
     places.servers = {plan.target, *std::min_element(plan.sources.begin(), plan.sources.end(), least)};
   }
   return places;

@@ -144,20 +144,29 @@ class BalanceWorld : public CoreAdminTest, public testing::WithParamInterface<in
     const Status written = TryWrite(tag);
     CAIRN_CHECK(written.ok(), "a write failed: " + written.message());
   }
+  // The master holds it back while room is being freed.
+  Result<proto::Reply> Await(uint64_t request) {
+    while (!client_->HasReply(request)) AdvanceSeconds(1);
+    proto::Reply reply = client_->Wait(request);
+    CAIRN_RETURN_IF_ERROR(FromProto(reply.status()));
+    return reply;
+  }
   Status TryWrite(const std::string& tag) {
     const File file{directories_[tag], tag, (1 + Below(4)) * kModelMib / 4, std::to_string(++names_)};
-    proto::Reply created = client_->Create(file.directory, file.name);
+    proto::Request request;
+    request.mutable_create()->set_parent(file.directory);
+    request.mutable_create()->set_name(file.name);
+    request.mutable_create()->set_mode(0644);
+    request.mutable_create()->set_want_write(true);
+    CAIRN_ASSIGN_OR_RETURN(proto::Reply created, Await(client_->Send(request)));
     if (created.entry().layout_size() == 0) {
-      const uint64_t asked =
-          client_->SendAnnounce(created.entry().attr().inode(), created.leases(0).number());
-      while (!client_->HasReply(asked)) AdvanceSeconds(1);
-      const proto::Reply announced = client_->Wait(asked);
-      CAIRN_RETURN_IF_ERROR(FromProto(announced.status()));
+      CAIRN_ASSIGN_OR_RETURN(
+          const proto::Reply announced,
+          Await(client_->SendAnnounce(created.entry().attr().inode(), created.leases(0).number())));
       *created.mutable_entry()->add_layout() = announced.layout().chunks(0);
     }
     const proto::ChunkLayout& layout = created.entry().layout(0);
     h_.Write(layout, 1, file.bytes);
-    proto::Request request;
     *request.mutable_write_back()->add_commits() = h_.SealCommit(
         created.entry().attr().inode(), created.leases(0).number(), layout, 1, file.bytes, proto::LEASE_NONE);
     client_->Call(request);
