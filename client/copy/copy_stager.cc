@@ -80,6 +80,10 @@ void CopyStager::OnStaged(const std::shared_ptr<StagedPiece>& piece, ServerId se
     piece->Answered(server, status, reply->token, std::move(reply->checksums));
   } else {
     piece->Answered(server, status, 0, {});
+    // The source may have changed. Then this member could never get the bytes, and would be dropped.
+    if (reply.ok() &&
+        (status.code() == StatusCode::kUnavailable || status.code() == StatusCode::kStaleReplica))
+      piece->failed = true;
   }
   if (ChunkState* chunk = chunks_.FindById(piece->chunk); chunk != nullptr && chunk->writer != nullptr)
     sender_.SendHeld(*chunk, server);

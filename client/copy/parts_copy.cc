@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kMaxPieces = 64;    // asked for
 constexpr size_t kMaxWritten = 512;  // and of those that are not on W replicas yet
-// How long a copy within one file waits for the replicas beyond the quorum.
+// How long a copy waits for the replicas beyond the quorum.
 constexpr int64_t kLastMemberNanos = 200 * kNanosPerMilli;
 
 }  // namespace
@@ -71,7 +71,9 @@ Result<uint64_t> PartsCopy::CopyFrom(uint64_t offset) {
     if (failed || (pieces_.empty() && (ended_ || part_ == request_.parts.size()))) break;
     if (monitor_.Now() - progress_ns >= patience)
       break;  // what is missing is the other way's to wait for, and to tell
-    if (monitor_.Wait(monitor_.Now() + kNanosPerSecond)) return Interrupted(offset);
+    const bool awaits_last = agreed_ns_ != 0 && monitor_.Now() < agreed_ns_ + kLastMemberNanos;
+    if (monitor_.Wait(awaits_last ? agreed_ns_ + kLastMemberNanos : monitor_.Now() + kNanosPerSecond))
+      return Interrupted(offset);
   }
   const Status done = flusher_.WaitAllLogged();
   if (done.code() == StatusCode::kInterrupted) return Interrupted(offset);
@@ -177,15 +179,27 @@ bool PartsCopy::SharesQuorum(const StagedPiece& piece, bool hopeful) const {
   return complete >= piece.quorum;
 }
 
+// A member that stages after the source has changed is dropped, so it gets a moment. Once one has missed
+// that, the rest of the copy goes on at the quorum's pace.
+bool PartsCopy::MayWrite(const StagedPiece& piece) {
+  if (piece.failed || !piece.agreed() || !SharesQuorum(piece, /*hopeful=*/false)) return false;
+  if (request_.mode.at_once || has_laggard_) return true;
+  if (piece.answered()) {
+    agreed_ns_ = 0;
+    return true;
+  }
+  if (agreed_ns_ == 0) agreed_ns_ = monitor_.Now();
+  has_laggard_ = monitor_.Now() - agreed_ns_ >= kLastMemberNanos;
+  return has_laggard_;
+}
+
 // Writes the pieces at the front that are ready. True: there were some.
 Result<bool> PartsCopy::WriteReady() {
   bool any = false;
   if (request_.mode.at_once && !AllStaged()) return false;
   while (!pieces_.empty()) {
     const Piece piece = pieces_.front();
-    if (piece.staged != nullptr &&
-        !(piece.staged->agreed() && SharesQuorum(*piece.staged, /*hopeful=*/false)))
-      break;
+    if (piece.staged != nullptr && !MayWrite(*piece.staged)) break;
     if (piece.staged == nullptr) {
       CAIRN_RETURN_IF_ERROR(writer_.WriteHole(piece.offset, piece.length, request_.now));
     } else {

@@ -62,6 +62,7 @@ class PartsCopy {
   bool Issue() CAIRN_REQUIRES(FileRole::kLock);
   bool AllStaged() CAIRN_REQUIRES(FileRole::kLock);
   bool SharesQuorum(const StagedPiece& piece, bool hopeful) const CAIRN_REQUIRES(FileRole::kLock);
+  bool MayWrite(const StagedPiece& piece) CAIRN_REQUIRES(FileRole::kLock);
   Result<bool> WriteReady() CAIRN_REQUIRES(FileRole::kLock);
 
   const FileDataOptions& options_;
@@ -86,7 +87,8 @@ class PartsCopy {
   std::deque<Written> written_;  // in the log; those that are done go
   std::vector<std::shared_ptr<StagedPiece>> partly_staged_;  // written before every member had staged them
   uint64_t under_way_ = 0;                                   // bytes of both
-  int64_t agreed_ns_ = 0;  // all at once: since when a quorum has staged everything
+  int64_t agreed_ns_ = 0;  // since when a quorum has staged the next piece, or with at_once everything
+  bool has_laggard_ = false;
 };
 
 }  // namespace cairn::client

@@ -92,6 +92,7 @@ Result<uint64_t> CopyOps::CopyRange(Handle from, uint64_t from_offset, Handle to
   uint64_t done = 0;
   uint64_t moved = 0;  // without holes
   uint64_t first_size = source->opened_shared ? source->opened_size : 0;
+  uint64_t here_until = 0;
   Status status;
   while (done < length && moved < kCallBytes) {
     if (ThreadInterrupted()) {
@@ -106,11 +107,12 @@ Result<uint64_t> CopyOps::CopyRange(Handle from, uint64_t from_offset, Handle to
     if (size > from_offset + done) length = std::min(length, size - from_offset);
     if (first_size == 0) first_size = size;
     // Servers copy from one version of the source, which a busy file does not keep for long enough.
-    const bool busy = !same && size != first_size;
+    const bool busy = !same && (size != first_size || done < here_until);
     Result<uint64_t> copied = uint64_t{0};
     if (!busy || parts->front().kind == CopyPart::kHole)
       copied = CopyParts(*target, to_offset + done, std::span(*parts).first(busy ? 1 : parts->size()), {.at_once = same});
     if (copied.ok() && *copied == 0) {
+      if (!busy && parts->front().kind == CopyPart::kReplicas) here_until = done + kPlanBytes;
       const uint64_t n = std::min(length - done, parts->front().length);
       copied = CopyHere(*source, from_offset + done, *target, to_offset + done, n);
       if (copied.ok() && *copied == 0) break;  // the source was shortened

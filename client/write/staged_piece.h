@@ -38,7 +38,7 @@ struct StagedPiece {
   };
   std::map<ServerId, Member> members;
   std::vector<uint32_t> checksums;  // agreed on by `quorum` members; empty: not yet
-  bool failed = false;              // they will not be: nothing was written
+  bool failed = false;              // they will not be, or the source has changed: it is not written any more
 
   net::SharedBytes bytes;   // while somebody needs them
   bool fetching = false;

@@ -292,6 +292,16 @@ TEST_F(CopyTest, AMemberThatCannotStageGetsTheBytes) {
   EXPECT_TRUE(cluster_->master().Reports().empty());
 }
 
+TEST_F(CopyTest, ASourceThatChangesBeforeTheLastMemberStagesCostsNoMember) {
+  ManualClock& clock = clock_;  // so that its moment does not pass
+  Start({.clock = &clock}, Pattern(kMiB, 26));
+  const auto parts = Plan(0, content_.size());
+  cluster_->server(3).Refuse(MessageType::kStage, Status(StatusCode::kUnavailable, "at a newer stamp"));
+  cluster_->server(3).Slow(50);
+  EXPECT_EQ(target_->CopyParts(0, parts, kLater, {}).value(), 0u);
+  EXPECT_EQ(cluster_->requests(MessageType::kMutateStaged), 0);
+}
+
 TEST_F(CopyTest, AMemberThatStagedOtherBytesGetsThoseOfTheQuorum) {
   Start({}, Pattern(3 * kMiB, 14));
   cluster_->server(1).StageWrong(true);

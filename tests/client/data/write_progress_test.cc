@@ -351,8 +351,11 @@ TEST_F(WriteProgressTest, WithoutATimeLimitMembersAreStillReplaced) {
   WriteAndFlush();
   link_.QueueAll();
   Write(0, 4096);
-  Pass(5);
-  EXPECT_GE(cluster_.counters().dropped_members, 3u);
+  // The third member's answer to the first write may come at any time, and starts its timeout again.
+  EXPECT_TRUE(FakeCluster::Eventually([&] {
+    Pass(5);
+    return cluster_.counters().dropped_members >= 3;
+  }));
   Pass(200);
   EXPECT_EQ(TryFlush(), StatusCode::kInterrupted);
   link_.Drain();
