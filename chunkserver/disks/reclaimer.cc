@@ -13,6 +13,9 @@ constexpr int64_t kLongestRest = 9;       // times what the work took
 constexpr double kFullRestShare = 0.25;   // of a disk; with more free than that the rest is the longest
 constexpr int64_t kRestStepNanos = 100 * kNanosPerMilli;
 
+constexpr int64_t kLookForDeletesNanos = 500 * kNanosPerMilli;
+constexpr uint64_t kShortPart = 16;  // of a disk; the master purges the trash below a twentieth
+
 }  // namespace
 
 bool ReclaimPatience::MayBegin(int64_t now_ns, int64_t quiet_ns, const StoreUsage& usage) {
@@ -55,9 +58,20 @@ void Reclaimer::Defragment() {
   }
 }
 
+// On a disk that is short of space, writers and the master wait for what deletes have freed.
+bool Reclaimer::AwaitRound(int64_t interval_ns) {
+  for (int64_t left_ns = interval_ns; left_ns > 0; left_ns -= kLookForDeletesNanos) {
+    if (!sleeper_.Sleep(std::min(left_ns, kLookForDeletesNanos))) return false;
+    const StoreUsage usage = store_.Usage();
+    const bool shrank = usage.used_bytes < std::exchange(used_bytes_, usage.used_bytes);
+    if (shrank && usage.free_bytes < 2 * usage.reserve_bytes + usage.total_bytes / kShortPart) break;
+  }
+  return true;
+}
+
 void Reclaimer::Run(const ReclaimOptions& options) {
   ReclaimPatience patience(options, clock_.NowNanos());
-  while (sleeper_.Sleep(options.interval_ms * kNanosPerMilli)) {
+  while (AwaitRound(options.interval_ms * kNanosPerMilli)) {
     const int64_t began_ns = clock_.NowNanos();
     if (!patience.MayBegin(began_ns, quiet_ns_(), store_.Usage())) continue;
     rested_ns_ = 0;

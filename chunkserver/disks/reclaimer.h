@@ -54,6 +54,8 @@ class Reclaimer {
   void SetDefragmentRate(uint64_t bytes_per_second) { defragment_rate_ = bytes_per_second; }
 
  private:
+  // False: it was stopped.
+  bool AwaitRound(int64_t interval_ns);
   void Run(const ReclaimOptions& options);
   void Defragment();
   void Rest(int64_t worked_ns);  // while clients are served
@@ -63,6 +65,7 @@ class Reclaimer {
   RateLimiter sleeper_;
   const Clock& clock_;
   const std::function<int64_t()> quiet_ns_;
+  uint64_t used_bytes_ = 0;  // at the last look
   int64_t rested_ns_ = 0;  // of this round; of the thread
   std::atomic<uint64_t> defragment_rate_{0};
   std::thread thread_;

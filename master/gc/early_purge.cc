@@ -47,7 +47,7 @@ uint64_t EarlyPurge::BeingFreed(ServerId server) const {
 }
 
 bool EarlyPurge::RoomIsComing(const ServerSet& allowed) const {
-  const bool trash_may_help = TrashUseOf(deps_.meta).inodes != 0 && !searched_;
+  const bool trash_may_help = TrashUseOf(deps_.meta).inodes > passed_over_;
   return std::ranges::any_of(deps_.servers.all(), [&](const auto& each) {
     const ServerInfo& server = each.second;
     if (!allowed.Has(server.id) || !TakesWrites(server) || !server.full("")) return false;
@@ -68,7 +68,7 @@ void EarlyPurge::UpdateNeeds() {
     return true;
   });
   short_of_space_ = false;
-  const Bytes aims = std::exchange(aims_, {});
+  const std::set<ServerId> served = std::exchange(served_, {});
   needs_.clear();
   for (const auto& [id, server] : deps_.servers.all()) {
     if (!TakesWrites(server)) continue;
@@ -77,18 +77,17 @@ void EarlyPurge::UpdateNeeds() {
     if (missing == 0) continue;
     short_of_space_ = true;
     const uint64_t coming = BeingFreed(id);
-    const auto aim = aims.find(id);
-    if (aim == aims.end() && coming >= missing) continue;
-    const uint64_t beyond = aim != aims.end() ? aim->second : std::min(written, 2 * TrashFloorBytes(server));
-    if (coming >= missing + beyond) continue;
-    aims_[id] = beyond;
-    needs_[id] = missing + beyond - coming;
-    if (aim != aims.end()) continue;
+    if (!served.contains(id) && coming >= missing) continue;
+    const uint64_t wanted = missing + std::min(written, 2 * TrashFloorBytes(server));
+    if (coming >= wanted) continue;
+    served_.insert(id);
+    needs_[id] = wanted - coming;
+    if (served.contains(id)) continue;
     looked_at_ = {};  // files that were passed over may help this one
-    searched_ = false;
+    passed_over_ = 0;
     next_search_ns_ = 0;
   }
-  if (needs_.empty()) searched_ = false;
+  passed_over_ = needs_.empty() ? 0 : std::min(passed_over_, TrashUseOf(deps_.meta).inodes);
 }
 
 EarlyPurge::Purged EarlyPurge::EffectOf(InodeId inode, uint64_t file_bytes, size_t* looks) const {
@@ -134,7 +133,7 @@ void EarlyPurge::Purge() {
       purged_bytes_[server] += bytes;
       if (needs_.contains(server) && (needs_[server] = Less(needs_[server], bytes)) == 0) {
         needs_.erase(server);
-        aims_.erase(server);
+        served_.erase(server);
       }
     }
     purged_.emplace(inode, std::move(effect));
@@ -143,7 +142,7 @@ void EarlyPurge::Purge() {
   }
   if (oldest.empty()) {  // quorums may return, and more may be deleted
     looked_at_ = {};
-    searched_ = true;
+    passed_over_ = TrashUseOf(deps_.meta).inodes;
     next_search_ns_ = deps_.time.now() + kNanosPerSecond;
   }
   if (!command.has_trash_purge() || !deps_.pipeline.Apply(command).ok()) return;

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 
 #include "master/servers/server_registry.h"
@@ -67,12 +68,12 @@ class EarlyPurge {
   const Deps deps_;
   std::map<ServerId, std::deque<Report>> reports_;
   bool short_of_space_ = false;
-  Bytes aims_;   // of the servers that the trash is being purged for, beyond what is missing
-  Bytes needs_;  // what is still to be purged for them
+  std::set<ServerId> served_;         // that the trash is being purged for
+  Bytes needs_;                       // what is still to be purged for them
   std::map<InodeId, Purged> purged_;  // until the erasure has their chunks
   Bytes purged_bytes_;                // their sum
   TrashPlace looked_at_;              // up to there nothing more helps these servers
-  bool searched_ = false;             // to the end
+  uint64_t passed_over_ = 0;          // files that the last whole search left in the trash
   int64_t next_search_ns_ = 0;
   // Since the last event.
   uint64_t untold_files_ = 0;

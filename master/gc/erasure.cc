@@ -24,8 +24,8 @@ constexpr size_t kEraseLooksPerTick = 4000;
 constexpr size_t kMaxErasures = 4096;
 constexpr size_t kErasePage = 2000;
 constexpr int64_t kEraseRetryNanos = 5 * kNanosPerSecond;
-// Until a chunkserver has looked at its disks again. When it is short of space, it counts erased room as free.
-constexpr int64_t kMeasuredNanos = kNanosPerSecond;
+// Until a chunkserver that is short of space has given erased room back, and looked at its disks again.
+constexpr int64_t kMeasuredNanos = 2 * kNanosPerSecond;
 constexpr int64_t kLongestReportNanos = 10 * kNanosPerSecond;
 constexpr int64_t kLongestWaitForCopiesNanos = 60 * kNanosPerSecond;
 

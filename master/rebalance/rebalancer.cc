@@ -210,10 +210,10 @@ std::string Rebalancer::Hindered() {
   if (deps_.time.overloaded()) return "the master is overloaded: its clients come first";
   const RepairManager::Counters repair = deps_.repair.counters();
   // Where only room is missing, moves make it; where a server or a copy is missing for good, to wait for the repair would be for ever, too.
-  if (repair.below_policy > repair.stuck)
-    return std::to_string(repair.below_policy - repair.stuck) + " chunks have too few copies: their repair comes first";
+  if (const uint64_t due = repair.below_policy - repair.stuck - repair.awaiting; due != 0)
+    return std::to_string(due) + " chunks have too few copies: their repair comes first";
   if (deps_.readmissions.busy())
-    return "a server that has returned is taking back its replicas, which needs no copying";
+    return "servers are taking back replicas that they still hold, which needs no copying";
   if (!InWindow(Record().window(), MinuteOfDay(deps_.time.wall())))
     return "outside of the window " + Record().window();
   return {};

@@ -218,6 +218,9 @@ void RepairManager::Evaluate(ChunkId chunk, bool may_start) {
       chunk, {.below_quorum = plan.valid_copies < facts.write_quorum,
               .below_policy = plan.valid_copies < facts.replicas,
               .stuck = plan.valid_copies < facts.replicas && (plan.stuck || (plan.valid_copies == 0 && HealingFailed(chunk))),
+              .awaiting = plan.valid_copies < facts.replicas && std::ranges::any_of(facts.members, [&](const MemberFacts& member) {
+                            return member.condition == ReplicaCondition::kDown && (plan.action == RepairAction::kWait || member.away_until_ns != 0);
+                          }),
               .damaged = record->state() == proto::CHUNK_DAMAGED || undecided ||
                          SurvivalOf(facts).lacks_blocks(HealingFailed(chunk)),
               .misplaced = plan.wish,

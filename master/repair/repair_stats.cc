@@ -9,6 +9,7 @@ void RepairStats::SetHealth(ChunkId chunk, const Health& health) {
     counters_.below_quorum += one.below_quorum * by;
     counters_.below_policy += one.below_policy * by;
     counters_.stuck += one.stuck * by;
+    counters_.awaiting += (one.awaiting && !one.stuck) * by;
     counters_.damaged += one.damaged * by;
     counters_.misplaced += one.misplaced * by;
     counters_.against_policy += (one.violated != PolicyRule::kNone) * by;

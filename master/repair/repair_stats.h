@@ -21,6 +21,7 @@ struct RepairCounters {
   uint64_t below_policy = 0;
   // Of those below policy: nothing can be done for them before servers come back or are added.
   uint64_t stuck = 0;
+  uint64_t awaiting = 0;  // of the others below their policy, those that wait for a server to return
   uint64_t damaged = 0;
   // All copies there, but the policy or a drain wants them elsewhere, fewer, or with another W.
   uint64_t misplaced = 0;
@@ -42,6 +43,7 @@ class RepairStats {
     bool below_quorum = false;
     bool below_policy = false;
     bool stuck = false;
+    bool awaiting = false;
     bool damaged = false;
     bool misplaced = false;
     bool weakened = false;  // below its policy, even if the servers that are down return

@@ -93,6 +93,15 @@ PolicyFit FitOf(const proto::Policy& policy, const ServerRegistry& servers, Serv
                 .satisfiable = domains.size() >= policy.replicas(),
                 .writable = (absent ? writable : last_resorts).size() >= policy.write_quorum()};
   if (fit.writable_domains < policy.replicas()) fit.problem = DescribeShortfall(policy, fit, obstacles);
+  if (!fit.writable && !policy.storage_class().empty() && obstacles.contains("full") &&
+      fit.domains >= policy.write_quorum()) {
+    proto::Policy anywhere = policy;
+    anywhere.clear_storage_class();
+    fit.writable = FitOf(anywhere, servers, absent).writable;
+    if (fit.writable)
+      fit.problem =
+          "the storage class '" + policy.storage_class() + "' is full, so new data spills onto other servers";
+  }
   if (fit.problem.empty() && unlabelled > 0) {
     const std::string& unit = policy.failure_domain();
     fit.problem = "copies may share a " + unit + ": " + std::to_string(unlabelled) + " servers name no " +

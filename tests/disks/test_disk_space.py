@@ -44,6 +44,20 @@ def test_a_trash_of_small_files_gives_way_while_a_server_is_away(build):
     site.check()
 
 
+def test_a_full_disk_without_writers_purges_only_what_it_lacks(build):
+    site = build(1, "replicas=1,trash=7d", hdd=200)
+    site.store(*map(str, range(60)), size=MIB)
+    site.remount()
+    site.leave_free("cs2-hdd", 9 * MIB)
+    site.says("is full")
+    time.sleep(6)  # what was written lately counts as well
+    site.cairn("rm", *(f"/v/{name}" for name in site.files))
+    site.files = {}
+    site.store("next", size=MIB)  # waits for the room
+    time.sleep(10)
+    assert 30 < int(site.json("status")["trash_files"]) < 60
+
+
 def test_a_full_class_spills_within_the_volume_and_moves_back(build):
     site = build(1, "replicas=1,storage_class=ssd", ssd=60)
     site.cairn("rebalance", "auto", "off")
@@ -52,6 +66,8 @@ def test_a_full_class_spills_within_the_volume_and_moves_back(build):
     site.cairn("volume", "set", "v", "--servers", "cs2,cs3")
     site.store("table", size=80 * MIB)
     site.says("violate their policy's storage class")
+    site.says("is full, so new data spills")
+    assert "cannot be written" not in site.cairn("status")
     (site.scratch / "large").write_bytes(os.urandom(80 * MIB))
     site.require_refusal("full", "cp", "-q", site.scratch / "large", "cairn:/v/large")
     assert site.chunks_on("cs4") == 0

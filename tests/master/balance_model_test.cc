@@ -89,6 +89,20 @@ TEST_P(BalanceWorld, ARunOutlastsAnAbsenceAndItsTotalFollowsNewServers) {
   EXPECT_EQ(away_, 0U);
 }
 
+TEST_P(BalanceWorld, ARunGoesOnBesideAServerThatIsDownForMaintenance) {
+  racks_ = 0;
+  tags_ = {""};
+  Build(0.6, 0);
+  AddMachine();
+  ASSERT_TRUE(Change(proto::SERVER_MAINTENANCE, 4, 600).ok());
+  Leave(4);
+  Rebalance(0, [&](int second) {
+    if (second != 7) return;
+    EXPECT_GT(Shown().rebalance().moved_bytes(), 0U) << Shown().rebalance().yielding();
+    Return();
+  });
+}
+
 TEST_P(BalanceWorld, ARunThatEndsWithoutAServerNamesIt) {
   Build(0.3, 0);
   AddMachine();

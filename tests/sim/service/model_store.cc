@@ -169,8 +169,11 @@ Status ModelStore::SetEpochFloor(Epoch floor) {
 
 // A full disk does not say so: writers and repair meet it unprepared.
 chunkserver::StoreUsage ModelStore::Usage() const {
+  uint64_t used_bytes = 0;
+  for (const auto& [chunk, replica] : live_) used_bytes += replica->state.length;
   return {.total_bytes = 1ULL << 40,
-          .free_bytes = 1ULL << 39,
+          .free_bytes = (1ULL << 39) - used_bytes,
+          .used_bytes = used_bytes,
           .reserve_bytes = 1ULL << 30,
           .chunks = live_.size()};
 }
