@@ -21,6 +21,7 @@ cairn_cold_code(cairn_cli_machine)
 # Command families (each parses its own options). The client and OpenSSL do the work on file data.
 cairn_library(cairn_cli
   SOURCES copy/batch.cc copy/cluster_tree.cc copy/commands.cc copy/content.cc copy/copier.cc copy/destination.cc
+          copy/differences.cc rsync/backups.cc rsync/rsync_flags.cc rsync/work_estimate.cc
           copy/exclude.cc copy/file_copier.cc copy/interruption.cc copy/local_tree.cc copy/metadata.cc copy/move.cc
           copy/move_by_copy.cc copy/operands.cc copy/progress.cc copy/replica_commands.cc copy/reporter.cc
           copy/staged_file.cc copy/streams.cc copy/throttle.cc copy/tree_walk.cc copy/unsynced_files.cc copy/verify.cc core/find_expression.cc

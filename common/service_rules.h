@@ -65,6 +65,7 @@ enum class ServiceRule : uint8_t {
   kReadOnlyIsAmnesic,   // a replica on a read-only disk may have lost writes, so its answer is no vote (reconfigure_op.cc)
   kMovedSealIsAwaited,  // repair does not go below a seal that may have left a member with its disk (reconfigure_op.cc)
   kStaleIsNotReadmitted,  // a returning server's replica counts again only if it has the chunk's bytes (copy_verdict.cc)
+  kDigestsNameVersion,  // a client takes digests only from a replica at the version that it would read (range_digester.cc)
   // Writers.
   kWriterKeepsToItsEpochs,  // a writer whose lease was revoked cannot use a later writer's epoch (layout_cache.cc, read_op.cc)
   kStalledRelayIsReplaced,  // payloads go another way when their relay makes no progress (relay_sender.cc)

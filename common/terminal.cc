@@ -1,7 +1,9 @@
 #include "common/terminal.h"
 
+#include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <cstdint>
 #include <iostream>
 #include <streambuf>
 #include <string>
@@ -57,6 +59,11 @@ void FilterStandardStreams() {
 
 std::ostream& EraseLine(std::ostream& stream) { return WriteControlSequence(stream, "\r\033[K"); }
 std::ostream& ClearScreen(std::ostream& stream) { return WriteControlSequence(stream, "\033[H\033[2J"); }
+
+size_t ErrorLineWidth() {
+  winsize size{};
+  return ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0 ? size.ws_col - 1U : SIZE_MAX;
+}
 
 void PrintMessage(std::ostream& stream, std::string_view program, std::string_view message) {
   stream << std::string(program) + ": " + EscapeLine(message) + '\n' << std::flush;

@@ -1,6 +1,7 @@
 #include "chunkserver/cold/cold_reads.h"
 
 #include "common/stripes/stripe_reader.h"
+#include "common/wire/content_digest.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -54,6 +55,24 @@ Result<wire::ExtentsReply> ColdReads::Extents(const wire::ExtentsRequest& reques
     reply = known.index->ExtentsFrom(request.offset);
     return Status::Ok();
   }));
+  return reply;
+}
+
+Result<wire::DigestsReply> ColdReads::Digests(const wire::DigestsRequest& request) {
+  if (request.of_blocks || request.want == Stamp{}) return NoSuchStripe();
+  wire::DigestsReply reply;
+  const uint64_t end = request.offset + request.length;
+  for (uint64_t at = request.offset; at < end; at += wire::kMaxTransferBytes) {
+    const auto length = static_cast<uint32_t>(std::min<uint64_t>(wire::kMaxTransferBytes, end - at));
+    CAIRN_ASSIGN_OR_RETURN(const ReadData read, Read({request.chunk, request.want, true, at, length}));
+    reply.chunk_length = read.chunk_length;
+    for (ByteSpan rest = read.data.bytes; !rest.empty();) {
+      const ByteSpan range = rest.first(std::min<size_t>(rest.size(), wire::kDigestRangeBytes));
+      reply.digests.push_back(wire::DigestOfRange(range));
+      rest = rest.subspan(range.size());
+    }
+    if (read.data.size() < length) break;
+  }
   return reply;
 }
 

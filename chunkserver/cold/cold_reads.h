@@ -24,11 +24,12 @@ class ColdReads {
             std::function<void(ChunkId)> ask_master)
       : disks_(*disks), fragments_(*fragments), clock_(*clock), ask_master_(std::move(ask_master)) {}
 
-  // Where the next two run. On the disks' read threads, servers would wait for one another.
+  // Where the next three run. On the disks' read threads, servers would wait for one another.
   WorkerPool& threads() { return threads_; }
   // kUnknownChunk: it is no stripe that this server serves.
   Result<ReadData> Read(const wire::ReadRequest& request);
   Result<wire::ExtentsReply> Extents(const wire::ExtentsRequest& request);
+  Result<wire::DigestsReply> Digests(const wire::DigestsRequest& request);
 
   void OnLocated(proto::StripeLayout layout);
 

@@ -286,10 +286,15 @@ Status DataSession::Read(FrameConnection& connection, const Frame& frame) {
 
 Status DataSession::Digests(FrameConnection& connection, const Frame& frame) {
   CAIRN_ASSIGN_OR_RETURN(const wire::DigestsRequest request, wire::DecodeDigestsRequest(frame.meta));
-  const auto work = [this, request] { return Reply{wire::Encode(handler_->Digests(request)), {}}; };
+  const auto encode = [](const wire::DigestsReply& reply) { return Reply{wire::Encode(reply), {}, reply.status.code()}; };
+  const auto work = [=, this] { return encode(handler_->Digests(request)); };
+  const auto decode = [=, this] {
+    const Result<wire::DigestsReply> reply = limits_.cold->Digests(request);
+    return encode(reply.ok() ? *reply : wire::DigestsReply{.status = reply.status()});
+  };
   AdmitRead({Accept(connection, frame), request.chunk, request.length / wire::kDigestRangeBytes * sizeof(wire::Digest),
              [work] { return StartedReply(work); },
-             [](const Status& status) { return Reply{wire::Encode(wire::DigestsReply{.status = status}), {}}; }});
+             [](const Status& status) { return Reply{wire::Encode(wire::DigestsReply{.status = status}), {}}; }, decode});
   return Status::Ok();
 }
 

@@ -1,11 +1,10 @@
 // Reading: extents, then the segments; holes are zeros with the checksum of zeros.
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <cstring>
 
 #include "chunkserver/store/reads.h"
 #include "common/check.h"
+#include "common/wire/content_digest.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -44,17 +43,6 @@ Status FirstDamage(ChunkId chunk, uint64_t offset, std::span<const std::byte> da
     }
   }
   return Status::Ok();
-}
-
-Result<wire::Digest> DigestOf(std::span<const std::byte> range) {
-  std::array<uint8_t, EVP_MAX_MD_SIZE> full{};
-  unsigned size = 0;
-  if (EVP_Digest(range.data(), range.size(), full.data(), &size, EVP_sha256(), nullptr) != 1) {
-    return Status(StatusCode::kIoError, "SHA-256 is not available");
-  }
-  wire::Digest digest;
-  std::copy_n(full.begin(), digest.size(), digest.begin());
-  return digest;
 }
 
 }  // namespace
@@ -278,8 +266,7 @@ Result<std::vector<wire::Digest>> StoreReader::Digests(const wire::DigestsReques
       continue;
     }
     CAIRN_RETURN_IF_ERROR(read);
-    CAIRN_ASSIGN_OR_RETURN(const wire::Digest digest, DigestOf(range));
-    digests.push_back(digest);
+    digests.push_back(view->extents.empty() ? wire::DigestOfHole() : wire::DigestOfRange(data));
   }
   return digests;
 }

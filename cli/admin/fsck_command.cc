@@ -79,10 +79,14 @@ void Tell(Context& context, const proto::FsckProblem& problem, Pass* pass) {
     *context.out << "    " << OutcomeText(problem.outcome()) << ": " << problem.repair() << "\n";
 }
 
+void ShowStep(Context& context, const std::string& step) {
+  if (context.err_is_terminal) *context.err << ("checking " + step).substr(0, ErrorLineWidth()) << std::flush;
+}
+
 Result<Pass> RunPass(Context& context, AdminClient& admin, proto::FsckRequest request, int restarts = 0) {
   Pass pass;
   do {
-    if (context.err_is_terminal) *context.err << "checking metadata: " << pass.inodes << " inodes, " << pass.chunks << " chunks" << std::flush;
+    ShowStep(context, "metadata: " + std::to_string(pass.inodes) + " inodes, " + std::to_string(pass.chunks) + " chunks");
     auto answer = admin.Fsck(request);
     if (context.err_is_terminal) *context.err << EraseLine << std::flush;
     // The next leader can go on from the cursor, but does not know the repairs that were planned.
@@ -121,7 +125,7 @@ Status CompareReplicas(Context& context, AdminClient& admin, uint64_t inode, Pas
   proto::FsckReplicasRequest request;
   request.set_inode(inode);
   do {
-    if (context.err_is_terminal) *context.err << "checking replicas: " << pass->replicas << std::flush;
+    ShowStep(context, "replicas: " + std::to_string(pass->replicas));
     const auto page = admin.FsckReplicas(request);
     if (context.err_is_terminal) *context.err << EraseLine << std::flush;
     if (page.code() == StatusCode::kNotSupported) {
@@ -145,7 +149,7 @@ Status CheckPolicies(Context& context, AdminClient& admin, uint64_t inode, Pass*
   request.set_inode(inode);
   uint64_t chunks = 0;
   do {
-    if (context.err_is_terminal) *context.err << "checking policies: " << chunks << " chunks" << std::flush;
+    ShowStep(context, "policies: " + std::to_string(chunks) + " chunks");
     const auto page = admin.FsckPolicy(request);
     if (context.err_is_terminal) *context.err << EraseLine << std::flush;
     if (page.code() == StatusCode::kNotSupported) {

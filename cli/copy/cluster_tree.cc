@@ -9,9 +9,12 @@
 #include <utility>
 
 #include "cli/copy/deep_paths.h"
+#include "cli/copy/interruption.h"
 #include "cli/copy/tree.h"
 #include "cli/copy/unsynced_files.h"
+#include "client/replicas/replicas.h"
 #include "client/transactions/tree_sync.h"
+#include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::cli {
 namespace {
@@ -53,6 +56,11 @@ class ClusterReader final : public Reader {
     if (!entry.ok()) return entry.status().WithContext(path_);
     return entry->attr;
   }
+  bool HasDigests() const override { return client_->replicas() != nullptr; }
+  Status Digests(uint64_t offset, std::span<wire::Digest> digests) override {
+    return HasDigests() ? client_->replicas()->Digests(handle_, offset, digests).WithContext("read " + path_) : Status::Ok();
+  }
+  InodeId inode() const { return inode_; }
   Client* client() const { return client_; }
   Handle handle() const { return handle_; }
 
@@ -123,6 +131,14 @@ class ClusterWriter final : public Writer {
     set.size = size;
     set.by_handle = handle_;  // the mode may forbid to write by now
     return client_->SetAttr(caller_, inode_, set).status().WithContext("truncate " + path_);
+  }
+  Status PunchHole(uint64_t offset, uint64_t length) override {
+    return client_->Zero(handle_, offset, length, /*keep_size=*/true).WithContext("write " + path_);
+  }
+  Status Clone(Reader& from) override {
+    const auto* source = dynamic_cast<const ClusterReader*>(&from);
+    if (source == nullptr || source->client() != client_) return Writer::Clone(from);
+    return ShareChunks(*client_, caller_, source->inode(), inode_).WithContext("clone to " + path_);
   }
   Status Clear() override {
     CAIRN_ASSIGN_OR_RETURN(const Entry entry, client_->GetAttr(caller_, inode_));
@@ -220,8 +236,8 @@ class ClusterTree final : public Tree {
         std::make_unique<ClusterWriter>(client_, &unsynced_, *created, caller_, Name(path), ClusterWriter::Locked::kNo));
   }
 
-  Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) override {
-    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, true));
+  Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path, bool follow) override {
+    CAIRN_ASSIGN_OR_RETURN(const Entry entry, Resolve(path, follow));
     const auto handle = client_->Open(caller_, entry.attr.inode, kWriteOnly);
     if (!handle.ok()) return handle.status().WithContext("open " + Name(path));
     return std::unique_ptr<Writer>(std::make_unique<ClusterWriter>(client_, &unsynced_, client::Created{entry, *handle}, caller_,
@@ -390,6 +406,17 @@ class ClusterTree final : public Tree {
 };
 
 }  // namespace
+
+Status ShareChunks(Client& client, const client::Caller& caller, InodeId source, InodeId target) {
+  proto::SnapshotRequest request;
+  request.mutable_clone()->set_source(source.value());
+  request.mutable_clone()->set_target(target.value());
+  for (proto::SnapshotReply reply;;) {
+    CAIRN_RETURN_IF_ERROR(client.SnapshotCall(caller, request, &reply));
+    if (!reply.unfinished()) return Status::Ok();
+    CAIRN_RETURN_IF_ERROR(CheckInterrupted());
+  }
+}
 
 std::unique_ptr<Tree> MakeClusterTree(client::Client* client) {
   return MakeClusterTree(client, CurrentCaller());

@@ -16,11 +16,6 @@ constexpr uint64_t kServerCopyBytes = 64 << 20;
 constexpr size_t kSparseHoleBytes = 4 << 10;
 constexpr size_t kDenseHoleBytes = 64 << 10;
 
-bool AllZero(std::span<const std::byte> data) {
-  return data.empty() ||
-         (data[0] == std::byte{0} && std::memcmp(data.data(), data.data() + 1, data.size() - 1) == 0);
-}
-
 // Looking for the next data can cost a round trip, so it is done only after such a block.
 bool MayEndInHole(std::span<const std::byte> block) { return AllZero(block.last(kSparseHoleBytes)); }
 
@@ -41,15 +36,10 @@ class Block {
   const std::unique_ptr<std::byte[]> bytes_;
 };
 
-void Advance(Meters meters, uint64_t covered_bytes, uint64_t moved_bytes) {
-  if (meters.progress != nullptr) meters.progress->AddBytes(covered_bytes);
-  if (meters.throttle != nullptr && moved_bytes != 0) meters.throttle->Wait(moved_bytes);
-}
-
 Status SkipHole(Reader& reader, uint64_t* at, Meters meters) {
   CAIRN_ASSIGN_OR_RETURN(const uint64_t data, reader.NextData(*at));
   if (data <= *at) return Status::Ok();
-  Advance(meters, data - *at, 0);
+  meters.Advance(data - *at, 0);
   *at = data;
   return Status::Ok();
 }
@@ -90,7 +80,7 @@ Result<bool> CopyOnServers(Reader& reader, const client::Attributes& source, Wri
     CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes, *copied);
     if (bytes == 0) break;
     *at += bytes;
-    Advance(meters, bytes, bytes);
+    meters.Advance(bytes, bytes);
     if (*at + step < source.size) CAIRN_RETURN_IF_ERROR(SkipHole(reader, at, meters));
   } while (*at < source.size);
   return true;
@@ -107,7 +97,7 @@ Status CopyThroughBuffer(Reader& reader, const client::Attributes& source, Write
     CAIRN_ASSIGN_OR_RETURN(const uint64_t written, WriteNonZero(writer, *at, buffer.first(got),
                                                                 sparse ? kSparseHoleBytes : kDenseHoleBytes));
     *at += got;
-    Advance(meters, got, sparse ? written : got);
+    meters.Advance(got, sparse ? written : got);
     if (got < buffer.size()) break;
     if (*at < source.size && MayEndInHole(buffer)) CAIRN_RETURN_IF_ERROR(SkipHole(reader, at, meters));
   } while (!PassedOriginalEnd(reader, source, *at));
@@ -115,6 +105,27 @@ Status CopyThroughBuffer(Reader& reader, const client::Attributes& source, Write
 }
 
 }  // namespace
+
+bool AllZero(std::span<const std::byte> data) {
+  return data.empty() ||
+         (data[0] == std::byte{0} && std::memcmp(data.data(), data.data() + 1, data.size() - 1) == 0);
+}
+
+Status CopyRange(Reader& reader, Writer& writer, uint64_t begin, uint64_t end, Meters meters) {
+  const Block block(meters);
+  for (size_t got = 1; begin < end && got != 0; begin += got) {
+    CAIRN_RETURN_IF_ERROR(CheckInterrupted());
+    const std::span buffer = block.span().first(std::min<uint64_t>(block.span().size(), end - begin));
+    if (const auto copied = writer.CopyFrom(reader, begin, buffer.size())) {
+      CAIRN_ASSIGN_OR_RETURN(got, *copied);
+    } else {
+      CAIRN_ASSIGN_OR_RETURN(got, reader.Read(begin, buffer));
+      CAIRN_RETURN_IF_ERROR(writer.Write(begin, buffer.first(got)));
+    }
+    meters.Advance(got, got);
+  }
+  return Status::Ok();
+}
 
 Result<uint64_t> CopySparse(Reader& reader, Writer& writer, uint64_t start, Meters meters) {
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes source, reader.Stat());
@@ -132,19 +143,20 @@ Status CopyDense(Reader& reader, Writer& writer, Meters meters) {
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const size_t got, reader.Read(at, buffer));
     CAIRN_RETURN_IF_ERROR(writer.Write(at, buffer.first(got)));
-    Advance(meters, got, got);
+    meters.Advance(got, got);
     if (got < buffer.size()) return Status::Ok();
   }
 }
 
-Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters, Status* unread) {
+Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters, Status* unread,
+                                  uint64_t start) {
   const auto of_second = [unread](auto result) {
     if (unread != nullptr) *unread = result.status();
     return result;
   };
   const Block block_a(meters), block_b(meters);
   const std::span a = block_a.span(), b = block_b.span();
-  for (uint64_t at = 0;;) {
+  for (uint64_t at = start;;) {
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const size_t got_a, first.Read(at, a));
     CAIRN_ASSIGN_OR_RETURN(const size_t got_b, of_second(second.Read(at, b)));
@@ -152,13 +164,13 @@ Result<Comparison> CompareContent(Reader& first, Reader& second, Meters meters, 
     if (std::memcmp(a.data(), b.data(), both) != 0)
       return Comparison{at + static_cast<uint64_t>(std::ranges::mismatch(a, b).in1 - a.begin()), false};
     at += both;
-    Advance(meters, both, both);
+    meters.Advance(both, both);
     if (both < a.size()) return Comparison{at, got_a == got_b};
     if (!MayEndInHole(a)) continue;
     CAIRN_ASSIGN_OR_RETURN(const uint64_t data_a, first.NextData(at));
     CAIRN_ASSIGN_OR_RETURN(const uint64_t data_b, of_second(second.NextData(at)));
     const uint64_t next = std::max(at, std::min(data_a, data_b));
-    Advance(meters, next - at, 0);
+    meters.Advance(next - at, 0);
     at = next;
   }
 }

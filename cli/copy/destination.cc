@@ -54,6 +54,25 @@ Status CheckCreatable(Tree& tree, const std::string& path) {
   return status.code() == StatusCode::kNotFound ? Status::Ok() : status;
 }
 
+Status MakePath(Tree& tree, const std::string& directory) {
+  const std::string path = JoinPath(directory, "");
+  for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1)) {
+    const Status found = tree.Stat(path.substr(0, end + 1), true).status();
+    const Status made =
+        found.code() == StatusCode::kNotFound ? tree.MakeDirectory(path.substr(0, end), 0777) : found;
+    if (made.code() != StatusCode::kAlreadyExists) CAIRN_RETURN_IF_ERROR(made);
+  }
+  return Status::Ok();
+}
+
+Status MakeSpecialLike(Tree& from, const CopyTask& task, Tree& to) {
+  const client::Attributes& attr = task.info.attr;
+  if (attr.type != client::FileType::kSymlink)
+    return to.MakeNode(task.destination, attr.type, 0600, attr.rdev);
+  CAIRN_ASSIGN_OR_RETURN(const std::string target, from.ReadLink(task.source));
+  return to.MakeSymlink(task.destination, target);
+}
+
 bool NamesItsCopy(const std::string& source) {
   const std::string name = BaseName(source);
   return name != "." && name != ".." && name != "/";

@@ -40,6 +40,12 @@ Result<Destination> ExamineDestination(const CopyOptions& options, Tree& from, T
 // For --dry-run: fails if the directory of `path` exists and is not writable.
 Status CheckCreatable(Tree& tree, const std::string& path);
 
+// As `mkdir -p`.
+Status MakePath(Tree& tree, const std::string& directory);
+
+// Makes the symbolic link, device, pipe or socket of `task` under a free name, with the mode 0600.
+Status MakeSpecialLike(Tree& from, const CopyTask& task, Tree& to);
+
 // False for `dir/.`, `..` and `/`, whose entries go into the destination itself.
 bool NamesItsCopy(const std::string& source);
 

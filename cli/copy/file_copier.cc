@@ -2,12 +2,24 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <set>
 
+#include "cli/copy/differences.h"
 #include "cli/copy/interruption.h"
 #include "cli/copy/metadata.h"
 
 namespace cairn::cli {
 namespace {
+
+// A smaller file is copied sooner than it is cloned and compared, or its part is locked.
+constexpr uint64_t kLeastReusedBytes = 1 << 20;
+
+// Whether a whole copy may succeed where the update of a clone has failed so. Its chunks may be damaged, lack
+// their quorum, or lie on full servers.
+bool MayBeDueToClone(const Status& status) {
+  using enum StatusCode;
+  return !std::set{kOk, kInterrupted, kFailedPrecondition, kTimeout, kUnavailable}.contains(status.code());
+}
 
 bool IsRegularFile(const client::Attributes& attr) { return attr.type == client::FileType::kRegular; }
 
@@ -62,7 +74,12 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
                       .reader = reader,
                       .attr = attr,
                       .resumable = options_.resume && IsRegularFile(attr),
-                      .replaces_data = destination.present.attr.size != 0};
+                      .replaces_data = destination.present.attr.size != 0,
+                      .basis = options_.resume && IsRegularFile(attr) &&
+                                       IsRegularFile(destination.present.attr) &&
+                                       destination.present.attr.size >= kLeastReusedBytes
+                                   ? task.destination
+                                   : ""};
   CAIRN_ASSIGN_OR_RETURN(const bool equal, AlreadyEqual(source, task.destination, destination.present));
   if (equal) {
     if (options_.dry_run) return CopyOutcome::kSkipped;
@@ -74,12 +91,44 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
   return CopyOutcome::kUnverifiable;
 }
 
-Status FileCopier::Replace(const CopyTask& task, const std::function<void(client::Attributes&)>& adjust) {
+Status FileCopier::Replace(const CopyTask& task, const Replacement& how) {
   CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenSource(task));
   CAIRN_ASSIGN_OR_RETURN(client::Attributes attr, reader->Stat());
-  adjust(attr);
-  return WriteNew({.path = task.source, .reader = *reader, .attr = attr, .replaces_data = true},
-                  task.destination);
+  how.adjust(attr);
+  // If the source has a file of the part's name, that name is not free.
+  const bool resumable = options_.partial && attr.size >= kLeastReusedBytes &&
+                         from_.Stat(PartName(task.source), false).code() == StatusCode::kNotFound;
+  const bool similar = !options_.whole_file && how.old_bytes >= kLeastReusedBytes;
+  return WriteNew({.path = task.source,
+                   .reader = *reader,
+                   .attr = attr,
+                   .resumable = resumable,
+                   .replaces_data = true,
+                   .basis = similar ? task.destination : ""},
+                  task.destination, how.before);
+}
+
+Result<bool> FileCopier::WriteInPlace(const CopyTask& task, const Replacement& how, bool exists) {
+  const std::string& path = task.destination;
+  CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenSource(task));
+  CAIRN_ASSIGN_OR_RETURN(client::Attributes attr, reader->Stat());
+  how.adjust(attr);
+  const Source source{.path = task.source, .reader = *reader, .attr = attr, .replaces_data = exists};
+  if (exists && IsRefusal(to_.Open(path).status())) return false;
+  const auto writer = exists ? to_.OpenForWriting(path, /*follow=*/false) : to_.Create(path, 0600);
+  if (IsRefusal(writer.status())) return false;
+  CAIRN_RETURN_IF_ERROR(writer.status());
+  CAIRN_RETURN_IF_ERROR(how.before());
+  Status unread;
+  const bool patches = exists && !options_.whole_file;
+  Status status = patches ? Patch(source, path, **writer, &unread) : Status::Ok();
+  if (!patches || MayBeDueToClone(unread)) {
+    if (exists) CAIRN_RETURN_IF_ERROR((*writer)->Clear());
+    status = CopySparse(*reader, **writer, 0, meters_).status();
+  }
+  CAIRN_RETURN_IF_ERROR(status);
+  CAIRN_RETURN_IF_ERROR(Finish(source, path, **writer, to_));
+  return true;
 }
 
 Status FileCopier::Pour(const std::string& source, Reader& reader, Writer& writer) {
@@ -87,7 +136,7 @@ Status FileCopier::Pour(const std::string& source, Reader& reader, Writer& write
   CAIRN_RETURN_IF_ERROR(CopyDense(reader, writer, meters_));
   CAIRN_RETURN_IF_ERROR(writer.Close());
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes after, reader.Stat());
-  if (after.size <= before.size) return CheckSource({source, reader, before}, nullptr);
+  if (after.size <= before.size) return CheckSource({source, reader, before});
   reporter_.Warn(from_.Name(source) + ": grew while it was read");
   return Status::Ok();
 }
@@ -111,9 +160,9 @@ Result<bool> FileCopier::AlreadyEqual(const Source& source, const std::string& p
   if (IsRefusal(copy.status())) return false;
   CAIRN_RETURN_IF_ERROR(copy.status());
   CAIRN_ASSIGN_OR_RETURN(const Comparison compared,
-                         CompareContent(source.reader, **copy, {.throttle = meters_.throttle}));
+                         CompareDigests(source.reader, **copy, {.throttle = meters_.throttle}));
   if (!compared.identical) return false;
-  CAIRN_RETURN_IF_ERROR(CheckSource(source, nullptr));
+  CAIRN_RETURN_IF_ERROR(CheckSource(source));
   return true;
 }
 
@@ -151,7 +200,8 @@ Result<CopyOutcome> FileCopier::Transfer(const Source& source, const std::string
   return copied;
 }
 
-Status FileCopier::WriteNew(const Source& source, const std::string& path) {
+Status FileCopier::WriteNew(const Source& source, const std::string& path,
+                            const std::function<Status()>& before) {
   const Preserve preserve = options_.preserve;
   const uint32_t wanted = source.attr.mode & 0777;
   // Otherwise the file system applies the umask or a default ACL.
@@ -159,9 +209,11 @@ Status FileCopier::WriteNew(const Source& source, const std::string& path) {
                                (preserve.xattrs && (wanted & 0200) == 0);
   const uint32_t mode = mode_comes_last ? 0600 : wanted & (preserve.owner ? 0700 : 0777);
   StagedFile staged(to_, reporter_);
-  const Status created = source.resumable
-                             ? staged.Resume(path, mode | 0600, preserve.owner ? source.attr.uid : 0)
-                             : staged.Create(path, mode);
+  Status created = source.resumable ? staged.Resume(path, mode | 0600, preserve.owner ? source.attr.uid : 0)
+                                    : staged.Create(path, mode);
+  if (source.resumable && !options_.resume && !created.ok() && ExitCodeOf(created) != kExitUnavailable &&
+      created.code() != StatusCode::kInterrupted)
+    created = staged.Create(path, mode);
   CAIRN_RETURN_IF_ERROR(created.WithContext(to_.Name(path)));
   if (mode_comes_last) CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
   CAIRN_RETURN_IF_ERROR(FillBeside(source, staged));
@@ -171,6 +223,7 @@ Status FileCopier::WriteNew(const Source& source, const std::string& path) {
   }
   CAIRN_RETURN_IF_ERROR(PreserveAt(source, staged.path()));
   if (mode_comes_last && !preserve.mode) CAIRN_RETURN_IF_ERROR(SetMode(to_, staged.path(), wanted & ~umask_));
+  if (before) CAIRN_RETURN_IF_ERROR(before());
   return staged.Publish(path, options_.no_clobber ? IfExists::kFail : IfExists::kReplace);
 }
 
@@ -218,7 +271,7 @@ Status FileCopier::WriteThroughScratch(const Source& source, const std::string& 
       staged.Create(JoinPath(directory, "scratch"), 0600).ok()) {
     const bool upload = to_.IsCluster() && !from_.IsCluster();
     CAIRN_RETURN_IF_ERROR(staged.MakePrivate());
-    CAIRN_RETURN_IF_ERROR(Fill(source, staged, 0, upload ? Meters{} : meters_));
+    CAIRN_RETURN_IF_ERROR(Fill(source, staged, upload ? Meters{} : meters_));
     CAIRN_RETURN_IF_ERROR(OverwriteFrom(staged, path,
                                         {.progress = upload ? meters_.progress : nullptr,
                                          .throttle = to_.IsCluster() ? meters_.throttle : nullptr}));
@@ -227,7 +280,7 @@ Status FileCopier::WriteThroughScratch(const Source& source, const std::string& 
     CAIRN_RETURN_IF_ERROR(CheckInterrupted());
     CAIRN_ASSIGN_OR_RETURN(const auto writer, to_.OpenForWriting(path));
     Status status = Overwrite(source.reader, *writer, meters_);
-    if (status.ok()) status = CheckSource(source, nullptr);
+    if (status.ok()) status = CheckSource(source);
     if (!status.ok()) {
       reporter_.Warn(to_.Name(path) + " is damaged: it was written directly, because " + directory +
                      " (TMPDIR) cannot hold a temporary copy");
@@ -269,35 +322,70 @@ Status FileCopier::Overwrite(Reader& reader, Writer& writer, Meters meters) {
 }
 
 Status FileCopier::FillBeside(const Source& source, StagedFile& staged) {
-  if (!source.resumable) return Fill(source, staged, 0, meters_);
-  CAIRN_ASSIGN_OR_RETURN(const Info part, to_.Stat(staged.path(), false));
-  if (part.attr.size == 0) return Fill(source, staged, 0, meters_);
-  CAIRN_ASSIGN_OR_RETURN(const auto earlier, staged.Read());
-  CAIRN_ASSIGN_OR_RETURN(const Comparison compared, CompareContent(source.reader, *earlier, meters_));
-  constexpr uint64_t kAlignment = 64 << 10;
-  const uint64_t start = compared.equal_bytes / kAlignment * kAlignment;
-  CAIRN_RETURN_IF_ERROR(staged.writer().SetSize(start));
-  return Fill(source, staged, start, meters_);
+  uint64_t kept_bytes = 0;
+  if (source.resumable) {
+    CAIRN_ASSIGN_OR_RETURN(const Info part, to_.Stat(staged.path(), false));
+    kept_bytes = part.attr.size;
+  }
+  if (kept_bytes == 0 && source.basis.empty()) return Fill(source, staged, meters_);
+  if (!options_.whole_file) {
+    Status unread;
+    Status status = Seed(source, staged, kept_bytes);
+    if (status.ok()) status = Patch(source, staged.path(), staged.writer(), &unread);
+    if (status.ok()) status = Finish(source, staged.path(), staged.writer(), to_);
+    // What an earlier run has sent is given up only if it is damaged.
+    const bool damaged = unread.code() == StatusCode::kCorrupt || unread.code() == StatusCode::kDamaged;
+    if (kept_bytes == 0 ? !MayBeDueToClone(status) : !damaged) return status;
+  }
+  CAIRN_RETURN_IF_ERROR(staged.Renew());
+  return Fill(source, staged, meters_);
 }
 
-Status FileCopier::Fill(const Source& source, StagedFile& staged, uint64_t start, Meters meters) {
-  CAIRN_RETURN_IF_ERROR(CopySparse(source.reader, staged.writer(), start, meters).status());
-  if (source.replaces_data) CAIRN_RETURN_IF_ERROR(staged.writer().SyncInCluster());
-  CAIRN_RETURN_IF_ERROR(staged.writer().Close());
-  return CheckSource(source, &staged);
+// Gives it the content of the basis, as far as an earlier run has not.
+Status FileCopier::Seed(const Source& source, StagedFile& staged, uint64_t kept_bytes) {
+  if (source.basis.empty() || (kept_bytes != 0 && to_.IsCluster())) return Status::Ok();
+  const auto basis = to_.Open(source.basis);
+  Status status = basis.status();
+  if (basis.ok() && kept_bytes == 0) status = staged.writer().Clone(**basis);
+  if (!basis.ok() || to_.IsCluster() || (kept_bytes == 0 && status.ok()))
+    return kept_bytes == 0 ? status : Status::Ok();
+  // A local copy costs less than the network.
+  CAIRN_ASSIGN_OR_RETURN(const client::Attributes old, (*basis)->Stat());
+  if (kept_bytes >= std::min(old.size, source.attr.size)) return Status::Ok();
+  status = CopySparse(**basis, staged.writer(), kept_bytes, {}).status();
+  return kept_bytes == 0 ? status : CheckInterrupted();
 }
 
-Status FileCopier::CheckSource(const Source& source, StagedFile* copy) {
+Status FileCopier::Patch(const Source& source, const std::string& path, Writer& writer, Status* unread) {
+  // What is found equal must not be rolled back by a power cut afterwards. A rollback before is harmless.
+  if (const Status synced = to_.IsCluster() ? to_.SyncEntry(path) : Status::Ok(); !synced.ok())
+    CAIRN_RETURN_IF_ERROR(*unread = synced.code() == StatusCode::kIoError ? to_.SyncEntry(path) : synced);
+  CAIRN_ASSIGN_OR_RETURN(const auto copy, to_.Open(path));
+  return CopyDifferences(source.reader, *copy, writer, meters_, unread);
+}
+
+Status FileCopier::Fill(const Source& source, StagedFile& staged, Meters meters) {
+  CAIRN_RETURN_IF_ERROR(CopySparse(source.reader, staged.writer(), 0, meters).status());
+  return Finish(source, staged.path(), staged.writer(), staged.tree());
+}
+
+Status FileCopier::Finish(const Source& source, const std::string& path, Writer& writer, Tree& tree) {
+  if (source.replaces_data) CAIRN_RETURN_IF_ERROR(writer.SyncInCluster());
+  CAIRN_RETURN_IF_ERROR(writer.Close());
+  return CheckSource(source, &tree, path);
+}
+
+Status FileCopier::CheckSource(const Source& source, Tree* tree, const std::string& copy) {
   if (!IsRegularFile(source.attr)) return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const client::Attributes now, source.reader.Stat());
   if (now.size == source.attr.size && now.mtime == source.attr.mtime) return Status::Ok();
-  if (now.size > source.attr.size && copy != nullptr) {
+  if (now.size > source.attr.size && tree != nullptr) {
     // If it was only appended to, the copy is a true earlier state. A busy log could never be copied
     // otherwise.
-    CAIRN_ASSIGN_OR_RETURN(const auto reader, copy->Read());
+    CAIRN_ASSIGN_OR_RETURN(const auto reader, tree->Open(copy));
     CAIRN_ASSIGN_OR_RETURN(const client::Attributes copied, reader->Stat());
     CAIRN_ASSIGN_OR_RETURN(const Comparison compared,
-                           CompareContent(source.reader, *reader, {.throttle = meters_.throttle}));
+                           CompareDigests(source.reader, *reader, {.throttle = meters_.throttle}));
     if (compared.equal_bytes == copied.size && copied.size >= source.attr.size) {
       reporter_.Warn(from_.Name(source.path) + ": grew while it was read; its first " +
                      std::to_string(copied.size) + " bytes were copied");

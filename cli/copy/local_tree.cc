@@ -1,7 +1,9 @@
 // The local file system as one side of a copy.
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
@@ -140,6 +142,7 @@ class LocalReader final : public Reader {
     if (fstat(fd_, &info) != 0) return LocalError(errno, "stat " + path_);
     return FromStat(info).attr;
   }
+  int fd() const { return fd_; }
 
  private:
   const int fd_;
@@ -169,6 +172,15 @@ class LocalWriter final : public Writer {
     struct stat info {};
     if (fstat(fd_, &info) == 0 && !S_ISREG(info.st_mode)) return Status::Ok();
     return LocalError(errno, "truncate " + path_);
+  }
+  Status PunchHole(uint64_t offset, uint64_t length) override {
+    const int result = fallocate(fd_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset), static_cast<off_t>(length));
+    return result == 0 ? Status::Ok() : LocalError(errno, "write " + path_);
+  }
+  Status Clone(Reader& from) override {
+    const auto* source = dynamic_cast<const LocalReader*>(&from);
+    if (source == nullptr) return Writer::Clone(from);
+    return ioctl(fd_, FICLONE, source->fd()) == 0 ? Status::Ok() : LocalError(errno, "clone to " + path_);
   }
   Status Close() override {
     if (locked_ == Locked::kYes) {  // stays with the descriptor; what is closed here tells whether everything was written
@@ -282,10 +294,10 @@ class LocalTree final : public Tree {
     return std::unique_ptr<Writer>(std::make_unique<LocalWriter>(fd, path, LocalWriter::Locked::kNo));
   }
 
-  Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) override {
+  Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path, bool follow) override {
     for (;;) {
       const int non_blocking = NonBlockingIfPipe(path);
-      const int fd = open(path.c_str(), O_WRONLY | O_CLOEXEC | non_blocking);
+      const int fd = open(path.c_str(), O_WRONLY | O_CLOEXEC | non_blocking | (follow ? 0 : O_NOFOLLOW));
       if (fd >= 0) return std::unique_ptr<Writer>(std::make_unique<LocalWriter>(fd, path, LocalWriter::Locked::kNo));
       if (errno != ENXIO || non_blocking == 0) return LocalError(errno, "open " + path);
       CAIRN_RETURN_IF_ERROR(CheckInterrupted());

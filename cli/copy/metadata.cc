@@ -40,10 +40,15 @@ bool RsyncCopies(const std::string& name) {
   return IsAclName(name) || (RunsAsRoot() ? !name.starts_with("system.") : name.starts_with("user."));
 }
 
+XattrFilter CopiedByRsync(Preserve what) {
+  if (what.acls) return RsyncCopies;
+  return [](const std::string& name) { return !IsAclName(name) && RsyncCopies(name); };
+}
+
 client::SetAttributes OwnersToSet(const client::Attributes& wanted, const client::Attributes& present) {
   client::SetAttributes change;
-  if (wanted.uid != present.uid) change.uid = wanted.uid;
-  if (wanted.gid != present.gid) change.gid = wanted.gid;
+  if (wanted.uid != present.uid && wanted.uid != kKeptId) change.uid = wanted.uid;
+  if (wanted.gid != present.gid && wanted.gid != kKeptId) change.gid = wanted.gid;
   return change;
 }
 
@@ -59,13 +64,15 @@ Result<Metadata> ReadMetadata(Tree& tree, const std::string& path, const client:
   return Metadata{attr, std::move(xattrs)};
 }
 
-Result<Metadata> WantedByRsync(Tree& from, const CopyTask& task, const client::Attributes& present) {
+Result<Metadata> WantedByRsync(Tree& from, const CopyTask& task, const client::Attributes& present,
+                               Preserve what) {
   client::Attributes attr = task.info.attr;
   attr.atime = present.atime;
-  if (attr.uid != present.uid && !RunsAsRoot()) attr.uid = present.uid;
+  if (attr.uid == kKeptId || !RunsAsRoot()) attr.uid = present.uid;
+  if (attr.gid == kKeptId) attr.gid = present.gid;
   if (attr.gid != present.gid && !RunsAsRoot() && attr.gid != getegid() && group_member(attr.gid) == 0)
     attr.gid = present.gid;
-  return ReadMetadata(from, task.source, attr, RsyncCopies);
+  return ReadMetadata(from, task.source, attr, CopiedByRsync(what));
 }
 
 // A new owner clears capabilities and set-id bits, the mode may forbid setting attributes, and an ACL changes
@@ -129,7 +136,9 @@ class MetadataWriter {
     CAIRN_ASSIGN_OR_RETURN(const XattrMap present, tree_.Xattrs(path_, false, rules_.removes));
     if (present == wanted_.xattrs) return Status::Ok();
     CAIRN_RETURN_IF_ERROR(Narrow(wanted_.attr.mode, RunsAsRoot() ? 0 : S_IWUSR));
-    const auto covered = [&](const std::string& name) { return rules_.what.mode || !IsAclName(name); };
+    const auto covered = [&](const std::string& name) {
+      return (rules_.what.mode && rules_.what.acls) || !IsAclName(name);
+    };
     for (const auto& [name, value] : present) {
       // Also an inherited ACL: the final mode would put its entries into effect.
       if (covered(name) && !wanted_.xattrs.contains(name))
@@ -193,22 +202,42 @@ Status ImitateMetadata(Tree& tree, const std::string& original, const std::strin
       .Write();
 }
 
-Result<bool> MetadataDiffers(Tree& from, Tree& to, const CopyTask& task, const client::Attributes& present) {
-  CAIRN_ASSIGN_OR_RETURN(const Metadata wanted, WantedByRsync(from, task, present));
+Result<bool> MetadataDiffers(Tree& from, Tree& to, const CopyTask& task, const client::Attributes& present,
+                             Preserve what) {
+  CAIRN_ASSIGN_OR_RETURN(const Metadata wanted, WantedByRsync(from, task, present, what));
   const client::Attributes& attr = wanted.attr;
   if (attr.uid != present.uid || attr.gid != present.gid || attr.mtime != present.mtime ||
       (attr.mode != present.mode && attr.type != client::FileType::kSymlink))
     return true;
-  CAIRN_ASSIGN_OR_RETURN(const XattrMap of_copy, to.Xattrs(task.destination, false, RsyncCopies));
+  CAIRN_ASSIGN_OR_RETURN(const XattrMap of_copy, to.Xattrs(task.destination, false, CopiedByRsync(what)));
   return wanted.xattrs != of_copy;
 }
 
-Status EqualizeMetadata(Tree& from, Tree& to, const CopyTask& task) {
+Status EqualizeMetadata(Tree& from, Tree& to, const CopyTask& task, Preserve what) {
   CAIRN_ASSIGN_OR_RETURN(const Info present, to.Stat(task.destination, false));
-  CAIRN_ASSIGN_OR_RETURN(Metadata wanted, WantedByRsync(from, task, present.attr));
+  CAIRN_ASSIGN_OR_RETURN(Metadata wanted, WantedByRsync(from, task, present.attr, what));
   return MetadataWriter(to, task.destination, std::move(wanted), present.attr,
-                        {.what = kPreserveAll, .removes = RsyncCopies})
+                        {.what = what, .removes = CopiedByRsync(what)})
       .Write();
+}
+
+Result<uint32_t> ModeOfNewEntry(Tree& tree, const std::string& path, const client::Attributes& attr,
+                                uint32_t umask) {
+  const Result<Info> parent = tree.Stat(DirectoryPrefix(path), true);
+  if (parent.code() == StatusCode::kNotFound || parent.code() == StatusCode::kNotDirectory)
+    return attr.mode & 0777 & ~umask;  // in a dry run
+  CAIRN_RETURN_IF_ERROR(parent.status());
+  CAIRN_ASSIGN_OR_RETURN(const XattrMap acls, tree.Xattrs(DirectoryPrefix(path), true, IsAclName));
+  uint32_t allowed = 0777 & ~umask;
+  if (const auto found = acls.find("system.posix_acl_default"); found != acls.end()) {
+    const std::string& acl = found->second;
+    const char group = AclRightsAt(acl, ACL_MASK) != 0 ? ACL_MASK : ACL_GROUP_OBJ;
+    allowed = 0;
+    for (const char tag : {char{ACL_USER_OBJ}, group, char{ACL_OTHER}})
+      allowed = allowed << 3 | (static_cast<uint8_t>(acl[AclRightsAt(acl, tag)]) & 7U);
+  }
+  return (attr.mode & allowed) |
+         (attr.type == client::FileType::kDirectory ? parent->attr.mode & S_ISGID : 0);
 }
 
 }  // namespace cairn::cli

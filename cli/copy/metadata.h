@@ -11,6 +11,9 @@
 
 namespace cairn::cli {
 
+// As an owner or group to copy: the copy keeps the one that it has.
+inline constexpr uint32_t kKeptId = UINT32_MAX;
+
 Status SetMode(Tree& tree, const std::string& path, uint32_t mode);
 
 // What -p and -a do. A copy that cannot be given its owner gets no set-id bits, as with cp(1).
@@ -23,7 +26,12 @@ Status ImitateMetadata(Tree& tree, const std::string& original, const std::strin
 
 // What rsync does: only root copies owners, and others copy only their own groups and the attributes in
 // `user.`. `present` describes the task's destination, which has the type of its source.
-Result<bool> MetadataDiffers(Tree& from, Tree& to, const CopyTask& task, const client::Attributes& present);
-Status EqualizeMetadata(Tree& from, Tree& to, const CopyTask& task);
+Result<bool> MetadataDiffers(Tree& from, Tree& to, const CopyTask& task, const client::Attributes& present,
+                             Preserve what);
+Status EqualizeMetadata(Tree& from, Tree& to, const CopyTask& task, Preserve what);
+
+// The mode that `path` would get if it were created with that of `attr`: by the umask or a default ACL.
+Result<uint32_t> ModeOfNewEntry(Tree& tree, const std::string& path, const client::Attributes& attr,
+                                uint32_t umask);
 
 }  // namespace cairn::cli

@@ -15,6 +15,7 @@ struct Preserve {
   bool times = false;
   bool xattrs = false;
   bool links = false;
+  bool acls = true;  // only with `mode`
 
   bool any_metadata() const { return mode || owner || times || xattrs; }
 };
@@ -34,6 +35,8 @@ struct CopyOptions {
   bool update = false;
   bool force = false;
   bool resume = false;
+  bool partial = false;     // as `resume`, but only for large files, and where it is possible
+  bool whole_file = false;  // nothing that the destination has is used
   bool verbose = false;
   bool dry_run = false;
   bool verify = false;

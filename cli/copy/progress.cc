@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <ostream>
+#include <vector>
 
 #include "cli/core/context.h"
 #include "cli/core/format.h"
@@ -33,6 +34,8 @@ void Progress::Loop() {
   if (quiet_) return;
   std::unique_lock lock(mu_);
   while (!wake_.wait_for(lock, std::chrono::milliseconds(interval_ms_), [this] { return stop_; })) {
+    samples_.emplace_back(Seconds(), bytes_);
+    while (samples_.size() > 2 && samples_[1].first < samples_.back().first - 10) samples_.pop_front();
     if (terminal_ && Seconds() < 1.0) continue;
     if (terminal_) out_ << EraseLine;
     out_ << Line(false) << (terminal_ ? "" : "\n") << std::flush;
@@ -58,28 +61,34 @@ void Progress::Finish() {
   if (printed_) out_ << Line(true) << "\n" << std::flush;
 }
 
+// A kept part is passed much faster than the rest is sent, so the average would not tell the time left.
+double Progress::RecentRate() const {
+  return static_cast<double>(samples_.back().second - samples_.front().second) /
+         std::max(samples_.back().first - samples_.front().first, 0.001);
+}
+
 std::string Progress::Line(bool last) const {
   const double seconds = std::max(Seconds(), 0.001);
   const uint64_t bytes = bytes_, expected = std::max<uint64_t>(expected_bytes_, bytes);
-  const double rate = static_cast<double>(bytes) / seconds;
-  std::string line = fmt::format("{} {} files, {} at {}/s", what_, files_.load(), HumanBytes(bytes),
-                                 HumanBytes(static_cast<uint64_t>(rate)));
-  if (last) return line + ", in " + HumanDuration(static_cast<int64_t>(seconds));
-  if (unknown_) return line;
-  if (!complete_)
-    return line + fmt::format(" (found so far: {} files, {})", expected_files_.load(), HumanBytes(expected));
-  if (expected == 0) return line;
-  const double share = static_cast<double>(bytes) / static_cast<double>(expected);
-  if (terminal_) {
+  const double rate = last ? static_cast<double>(bytes) / seconds : RecentRate();
+  const std::string files = fmt::format("{} {} files, ", what_, files_.load());
+  const std::string amount = fmt::format("{} at {}/s", HumanBytes(bytes), HumanBytes(static_cast<uint64_t>(rate)));
+  if (last) return files + amount + ", in " + HumanDuration(static_cast<int64_t>(seconds));
+  std::vector<std::string> forms = {files + amount, amount};  // the longest first
+  if (!complete_ && !unknown_) {
+    forms.insert(forms.begin(), forms[0] + fmt::format(" (found so far: {} files, {})", expected_files_.load(), HumanBytes(expected)));
+  } else if (complete_ && expected != 0) {
+    const double share = static_cast<double>(bytes) / static_cast<double>(expected);
+    std::string end = fmt::format("{:.0f} %", share * 100);
+    if (rate > 0) end += ", " + HumanDuration(static_cast<int64_t>(static_cast<double>(expected - bytes) / rate)) + " left";
+    forms = {forms[0] + ", " + end, amount + ", " + end, end};
     constexpr size_t kWidth = 24;
     const auto filled = static_cast<size_t>(share * kWidth);
-    line = "[" + std::string(filled, '#') + std::string(kWidth - filled, '.') + "] " + line;
+    if (terminal_) forms.insert(forms.begin(), "[" + std::string(filled, '#') + std::string(kWidth - filled, '.') + "] " + forms[0]);
   }
-  line += fmt::format(", {:.0f} %", share * 100);
-  if (rate > 0)
-    line +=
-        ", " + HumanDuration(static_cast<int64_t>(static_cast<double>(expected - bytes) / rate)) + " left";
-  return line;
+  const size_t width = terminal_ ? ErrorLineWidth() : SIZE_MAX;
+  const auto fitting = std::ranges::find_if(forms, [&](const std::string& form) { return form.size() <= width; });
+  return fitting != forms.end() ? *fitting : forms.back().substr(0, width);
 }
 
 }  // namespace cairn::cli

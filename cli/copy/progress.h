@@ -6,6 +6,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <iosfwd>
 #include <mutex>
@@ -33,6 +34,12 @@ class Progress {
   void ExpectedIsComplete() { complete_ = true; }  // from now on a time left can be told
   void ExpectedIsUnknown() { unknown_ = true; }
   void AddBytes(uint64_t bytes) { bytes_ += bytes; }
+  // Bytes that the destination had already.
+  void AddMatched(uint64_t bytes) {
+    matched_bytes_ += bytes;
+    bytes_ += bytes;
+  }
+  uint64_t matched_bytes() const { return matched_bytes_; }
   void AddFile() { ++files_; }
   void Finish();  // the last line
   uint64_t files() const { return files_; }
@@ -42,13 +49,15 @@ class Progress {
  private:
   void Loop();
   std::string Line(bool last) const;
+  double RecentRate() const;
 
   std::ostream& out_;
   const bool quiet_, terminal_;
   const int64_t interval_ms_;
   const std::string what_;
   const int64_t start_ns_;
-  std::atomic<uint64_t> expected_files_{0}, expected_bytes_{0}, files_{0}, bytes_{0};
+  std::atomic<uint64_t> expected_files_{0}, expected_bytes_{0}, files_{0}, bytes_{0}, matched_bytes_{0};
+  std::deque<std::pair<double, uint64_t>> samples_{{0, 0}};  // of the loop: seconds, bytes
   std::atomic<bool> complete_{false}, unknown_{false};
   bool printed_ = false;  // by the loop, read after it ended
   std::mutex mu_;

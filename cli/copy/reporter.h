@@ -22,6 +22,7 @@ class CopyReporter {
   void Report(const Status& status, Tree& from, Tree& to);
   // True after a fatal error or a signal.
   bool stopped() const { return gave_up_ || Interrupted(); }
+  void Stop() { gave_up_ = true; }
   void Warn(const std::string& message);
   // Of a hard link that had to become a file of its own.
   void WarnUnlinked(const Tree& tree, const std::string& path, const std::string& first);

@@ -8,6 +8,7 @@
 #include <fstream>
 #include <random>
 #include <set>
+#include <utility>
 
 #include "cli/copy/interruption.h"
 #include "cli/copy/metadata.h"
@@ -85,6 +86,8 @@ Status ReplaceName(Tree& tree, const std::string& path,
   return status.WithContext(tree.Name(path));
 }
 
+std::string PartName(const std::string& path) { return HiddenSibling(path, kPartSuffix); }
+
 bool IsPartName(const std::string& name) {
   return name.size() > kPartSuffix.size() + 1 && name.starts_with('.') && name.ends_with(kPartSuffix);
 }
@@ -95,13 +98,16 @@ StagedFile::~StagedFile() {
 
 Status StagedFile::Create(const std::string& beside, uint32_t mode) {
   const DeferInterrupt defer(DeferInterrupt::kForOneRequest);  // an abandoned request would leave the file
+  make_ = [=, this] { return Create(beside, mode); };
   path_ = TemporaryName(beside);
+  keep_ = false;
   CAIRN_ASSIGN_OR_RETURN(writer_, tree_.Create(path_, mode));
   return Status::Ok();
 }
 
 Status StagedFile::Resume(const std::string& beside, uint32_t mode, uint32_t final_owner) {
-  path_ = HiddenSibling(beside, kPartSuffix);
+  make_ = [=, this] { return Resume(beside, mode, final_owner); };
+  path_ = PartName(beside);
   keep_ = true;
   std::set<uint32_t> owners{geteuid()};
   if (geteuid() == 0) owners.insert(final_owner);  // an earlier run may have ended just before the rename
@@ -117,7 +123,14 @@ Status StagedFile::Resume(const std::string& beside, uint32_t mode, uint32_t fin
   return Status::Ok();
 }
 
+Status StagedFile::Renew() {
+  Discard();
+  CAIRN_RETURN_IF_ERROR(std::exchange(make_, nullptr)());
+  return private_ ? MakePrivate() : Status::Ok();
+}
+
 Status StagedFile::MakePrivate() {
+  private_ = true;
   CAIRN_ASSIGN_OR_RETURN(const Info info, tree_.Stat(path_, false));
   if (info.attr.mode == 0600) return Status::Ok();
   const Status status = SetMode(tree_, path_, 0600);

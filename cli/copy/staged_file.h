@@ -2,12 +2,14 @@
 //
 //   Create or Resume; write and close; then Publish, or Read and Discard
 //
-// The destructor removes an unpublished file, also after a signal, unless it is a part of --resume.
+// The destructor removes an unpublished file, also after a signal, unless it is a part of --resume or
+// --partial.
 //
 // Thread-safety: none.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -18,6 +20,7 @@ namespace cairn::cli {
 
 // An unpredictable name beside `path`, which tells what process chose it.
 std::string TemporaryName(const std::string& path);
+std::string PartName(const std::string& path);
 bool IsPartName(const std::string& name);
 // Whether this is a temporary file whose process has ended, or, if that ran elsewhere, has not touched it for
 // a day.
@@ -41,6 +44,9 @@ class StagedFile {
   // Opens or creates the part of `beside`, and locks it for the life of this object.
   Status Resume(const std::string& beside, uint32_t mode, uint32_t final_owner);
 
+  // Starts again with a new, empty file, and forgets the errors of the old one.
+  Status Renew();
+
   // Sets the mode to 0600, whatever the umask or a default ACL made of it.
   Status MakePrivate();
   Result<std::unique_ptr<Reader>> Read() { return tree_.Open(path_); }
@@ -57,6 +63,8 @@ class StagedFile {
   CopyReporter& reporter_;
   std::string path_;
   std::unique_ptr<Writer> writer_;  // null: there is no file
+  std::function<Status()> make_;    // as it was made
+  bool private_ = false;
   bool keep_ = false;
   bool maybe_published_ = false;  // an unanswered rename may have taken effect
 };

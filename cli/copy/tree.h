@@ -15,6 +15,7 @@
 #include "cli/files/location.h"
 #include "client/types.h"
 #include "common/status.h"
+#include "common/wire/messages.h"
 
 namespace cairn::cli {
 
@@ -58,6 +59,10 @@ class Reader {
   virtual Result<uint64_t> NextData(uint64_t offset) = 0;
   // Of the open file, as it is now.
   virtual Result<client::Attributes> Stat() = 0;
+  // Whether servers compute digests of it.
+  virtual bool HasDigests() const { return false; }
+  // As Replicas::Digests. Those that it does not know stay zero.
+  virtual Status Digests(uint64_t /*offset*/, std::span<wire::Digest> /*digests*/) { return Status::Ok(); }
 };
 
 class Writer {
@@ -71,6 +76,10 @@ class Writer {
     return std::nullopt;
   }
   virtual Status SetSize(uint64_t size) = 0;
+  // Within the size. After a refusal, zeros have to be written.
+  virtual Status PunchHole(uint64_t /*offset*/, uint64_t /*length*/) { return {StatusCode::kNotSupported, "it has no holes"}; }
+  // Gives this empty file the content of `from`, which is of the same tree, by sharing its storage.
+  virtual Status Clone(Reader& /*from*/) { return {StatusCode::kNotSupported, "it cannot share storage"}; }
   // As O_TRUNC, which also takes privileges from a program.
   virtual Status Clear() { return SetSize(0); }
   // Before Close, if other data is given up for this. Chunkservers may lose power while this process goes on.
@@ -101,7 +110,7 @@ class Tree {
   // The name must be free. The umask or a default ACL applies to the mode of everything that is created.
   virtual Result<std::unique_ptr<Writer>> Create(const std::string& path, uint32_t mode) = 0;
   // An existing file, device or pipe, which is not truncated.
-  virtual Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path) = 0;
+  virtual Result<std::unique_ptr<Writer>> OpenForWriting(const std::string& path, bool follow = true) = 0;
   virtual Status CheckWritable(const std::string& path) = 0;
   virtual Result<uint64_t> FreeBytes(const std::string& path) = 0;
   virtual bool IsCluster() const = 0;
@@ -129,6 +138,9 @@ class Tree {
   // For messages: "cairn:" + path, or the path.
   virtual std::string Name(const std::string& path) const = 0;
 };
+
+// Replaces the content of one regular file with that of another, as a clone.
+Status ShareChunks(client::Client& client, const client::Caller& caller, InodeId source, InodeId target);
 
 std::unique_ptr<Tree> MakeLocalTree();
 std::unique_ptr<Tree> MakeClusterTree(client::Client* client);

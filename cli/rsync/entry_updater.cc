@@ -1,5 +1,6 @@
 #include "cli/rsync/entry_updater.h"
 
+#include "cli/copy/differences.h"
 #include "client/thread_credentials.h"
 #include "common/capabilities.h"
 
@@ -28,13 +29,17 @@ bool EntryUpdater::Claim(const Info& present) {
 bool EntryUpdater::Skips(const RsyncItem& item) const {
   const client::Attributes& wanted = item.sources.front().info.attr;
   if (IsForbiddenDevice(wanted)) return true;
+  if (wanted.type == client::FileType::kRegular &&
+      (wanted.size < run_.options.least_bytes || wanted.size > run_.options.most_bytes))
+    return true;
   if (!item.present) return run_.options.only_existing;
   const client::Attributes& present = item.present->attr;
   return run_.options.ignore_existing || (run_.options.update && wanted.type == client::FileType::kRegular &&
                                           present.type == wanted.type && present.mtime > wanted.mtime);
 }
 
-Status EntryUpdater::Update(const RsyncItem& item) {
+Status EntryUpdater::Update(RsyncItem item) {
+  CAIRN_RETURN_IF_ERROR(ChooseMode(run_, item));
   CopyTask task = item.Task(run_.options);
   const bool dry_run = run_.options.copy.dry_run;
   run_.meters.progress->AddFile();
@@ -76,7 +81,7 @@ Result<EntryChange> EntryUpdater::UpdateLinked(CopyTask& task, const std::option
     if (present && KeyOf(*present) == first.key) return EntryChange::kNone;
     const auto link = [&](const std::string& path) { return run_.to.MakeLink(first.path, path); };
     const Status made = dry_run   ? Status::Ok()
-                        : present ? ReplaceName(run_.to, task.destination, link)
+                        : present ? ReplaceEntry(task.destination, true, link)
                                   : link(task.destination);
     if (made.code() == StatusCode::kCrossDevice) continue;  // a mount does not show its volumes
     CAIRN_RETURN_IF_ERROR(made);
@@ -85,7 +90,11 @@ Result<EntryChange> EntryUpdater::UpdateLinked(CopyTask& task, const std::option
   const FileKey listed = KeyOf(task.info);
   CAIRN_ASSIGN_OR_RETURN(const EntryChange change, UpdateAlone(task, present));
   if (KeyOf(task.info) != listed) return change;  // the name has another file by now
-  const bool stays = change == EntryChange::kNone || change == EntryChange::kAttributes;
+  bool stays = change == EntryChange::kNone || change == EntryChange::kAttributes;
+  if (change == EntryChange::kContent && run_.options.in_place) {
+    CAIRN_ASSIGN_OR_RETURN(const Info now, run_.to.Stat(task.destination, false));
+    stays = present && SameFile(now, *present);
+  }
   if (!stays && !linked.copies.empty())
     run_.reporter.WarnUnlinked(run_.to, task.destination, linked.copies.front().path);
   linked.copies.push_back({task.destination, present && stays ? KeyOf(*present) : FileKey(), place});
@@ -98,8 +107,8 @@ Result<EntryChange> EntryUpdater::UpdateAlone(CopyTask& task, const std::optiona
   if (change == EntryChange::kNone) return change;
   const bool copies = change != EntryChange::kAttributes;
   if (!run_.options.copy.dry_run) {
-    if (copies) CAIRN_RETURN_IF_ERROR(Replace(task));
-    CAIRN_RETURN_IF_ERROR(EqualizeMetadata(run_.from, run_.to, task));
+    if (copies) CAIRN_RETURN_IF_ERROR(Replace(task, present, change));
+    CAIRN_RETURN_IF_ERROR(run_.Equalize(task));
   }
   if (copies && task.info.attr.type == client::FileType::kRegular) {
     ++run_.copied_files;
@@ -113,7 +122,7 @@ Result<EntryChange> EntryUpdater::Compare(const CopyTask& task, const Info& pres
   CAIRN_ASSIGN_OR_RETURN(const bool same, SameContent(task, present.attr));
   if (!same) return EntryChange::kContent;
   if (!Claim(present)) return EntryChange::kLink;
-  CAIRN_ASSIGN_OR_RETURN(const bool differs, MetadataDiffers(run_.from, run_.to, task, present.attr));
+  CAIRN_ASSIGN_OR_RETURN(const bool differs, run_.Differs(task, present.attr));
   return differs ? EntryChange::kAttributes : EntryChange::kNone;
 }
 
@@ -147,7 +156,11 @@ Result<bool> EntryUpdater::SameBytes(const CopyTask& task) {
   const auto copy = run_.to.Open(task.destination);
   Status unread = copy.status();
   if (copy.ok()) {
-    const Result<Comparison> compared = CompareContent(*source, **copy, run_.meters, &unread);
+    // Before a source is removed, its copy must prove that it can be read.
+    const Result<Comparison> compared = run_.options.removes_sources
+                                            ? CompareContent(*source, **copy, run_.meters, &unread)
+                                            : CompareDigests(*source, **copy, run_.meters, &unread);
+    if (compared.ok() && !compared->identical) run_.meters.progress->ExpectMore(0, compared->equal_bytes);
     if (compared.ok()) return compared->identical;
     if (unread.ok()) return compared.status();
   }
@@ -157,21 +170,42 @@ Result<bool> EntryUpdater::SameBytes(const CopyTask& task) {
   return false;
 }
 
-Status EntryUpdater::Replace(CopyTask& task) {
+Status EntryUpdater::ReplaceEntry(const std::string& path, bool exists,
+                                  const std::function<Status(const std::string&)>& make) {
+  return ReplaceName(run_.to, path, [&](const std::string& temporary) {
+    CAIRN_RETURN_IF_ERROR(make(temporary));
+    return exists && run_.backups ? run_.backups->Link(path) : Status::Ok();
+  });
+}
+
+Status EntryUpdater::Replace(CopyTask& task, const std::optional<Info>& present, EntryChange change) {
   client::Attributes& attr = task.info.attr;
-  if (attr.type == client::FileType::kRegular) {
-    const FileCopier::Turn turn(files_, task);
-    if (run_.reporter.stopped()) return {StatusCode::kInterrupted, "interrupted"};
-    return files_.Replace(task, [&](client::Attributes& opened) {
-      run_.options.Adjust(opened);
-      attr = opened;
+  if (attr.type != client::FileType::kRegular) {
+    return ReplaceEntry(task.destination, present.has_value(), [&](const std::string& path) {
+      return MakeSpecialLike(run_.from, {task.source, path, task.info}, run_.to);
     });
   }
-  return ReplaceName(run_.to, task.destination, [&](const std::string& path) -> Status {
-    if (attr.type != client::FileType::kSymlink) return run_.to.MakeNode(path, attr.type, 0600, attr.rdev);
-    CAIRN_ASSIGN_OR_RETURN(const std::string target, run_.from.ReadLink(task.source));
-    return run_.to.MakeSymlink(path, target);
-  });
+  const FileCopier::Turn turn(files_, task);
+  if (run_.reporter.stopped()) return {StatusCode::kInterrupted, "interrupted"};
+  const auto adjust = [&](client::Attributes& opened) {
+    run_.options.Adjust(opened);
+    if (run_.options.keeps_modes) opened.mode = attr.mode;
+    attr = opened;
+  };
+  const bool backs_up = present && run_.backups;
+  // No program is half written with its set-id bits, and no two sources write to one file.
+  const bool in_place =
+      run_.options.in_place &&
+      (!present || (change == EntryChange::kContent && (present->attr.mode & 06000) == 0 && Claim(*present)));
+  if (in_place) {
+    const auto copy = [&] { return backs_up ? run_.backups->Copy(task.destination) : Status::Ok(); };
+    CAIRN_ASSIGN_OR_RETURN(const bool written,
+                           files_.WriteInPlace(task, {adjust, copy}, present.has_value()));
+    if (written) return Status::Ok();
+  }
+  const auto link = [&] { return backs_up ? run_.backups->Link(task.destination) : Status::Ok(); };
+  return files_.Replace(task,
+                        {adjust, link, present && present->attr.type == attr.type ? present->attr.size : 0});
 }
 
 }  // namespace cairn::cli

@@ -1,5 +1,5 @@
-// Brings one name that is not a directory up to date. New content is renamed into place, so nothing is ever
-// written through a link.
+// Brings one name that is not a directory up to date. Without --inplace, new content is renamed into
+// place, so nothing is written through a link.
 //
 // Thread-safety: any thread.
 #pragma once
@@ -17,10 +17,10 @@ class EntryUpdater {
   EntryUpdater(RsyncRun& run, SourceRemover& remover)
       : run_(run), remover_(remover), files_(run.options.copy, run.from, run.to, run.meters, run.reporter) {}
 
-  // By -u, --existing or --ignore-existing, or because this user cannot make devices.
+  // By -u, --existing, --ignore-existing or its size, or because this user cannot make devices.
   bool Skips(const RsyncItem& item) const;
   // A directory in its place must be empty.
-  Status Update(const RsyncItem& item);
+  Status Update(RsyncItem item);
 
  private:
   // The first copy of a file with several names, in each volume or file system of the destination.
@@ -40,7 +40,10 @@ class EntryUpdater {
   // These three leave in `task` what was copied, which may be newer than what was listed.
   Result<EntryChange> UpdateLinked(CopyTask& task, const std::optional<Info>& present);
   Result<EntryChange> UpdateAlone(CopyTask& task, const std::optional<Info>& present);
-  Status Replace(CopyTask& task);
+  Status Replace(CopyTask& task, const std::optional<Info>& present, EntryChange change);
+  // As ReplaceName, with a backup.
+  Status ReplaceEntry(const std::string& path, bool exists,
+                      const std::function<Status(const std::string&)>& make);
   Result<EntryChange> Compare(const CopyTask& task, const Info& present);
   Result<bool> SameContent(const CopyTask& task, const client::Attributes& present);
   Result<bool> SameBytes(const CopyTask& task);

@@ -71,11 +71,40 @@ Result<std::vector<PathFilter::Step>> PathFilter::StepsOf(std::string_view patte
 Status PathFilter::Add(std::string_view pattern, bool include) {
   if (pattern == "!") *this = {};
   if (pattern == "!" || pattern.empty()) return Status::Ok();
-  Rule rule{.include = include};
   if (pattern.starts_with("+ ") || pattern.starts_with("- ")) {
-    rule.include = pattern[0] == '+';
+    include = pattern[0] == '+';
     pattern.remove_prefix(2);
   }
+  return AddPattern(pattern, include ? kInclude : kExclude);
+}
+
+Status PathFilter::AddRule(std::string_view rule) {
+  constexpr std::pair<std::string_view, std::string_view> kNames[] = {
+      {"+", "include"}, {"-", "exclude"}, {"P", "protect"},   {"!", "clear"}, {"H", "hide"},
+      {"S", "show"},    {"R", "risk"},    {":", "dir-merge"}, {".", "merge"}};
+  const auto refuse = [](const std::string& why) {
+    return Status(StatusCode::kInvalidArgument, why + "; write '+ PATTERN', '- PATTERN' or 'P PATTERN'");
+  };
+  if (rule.empty()) return Status::Ok();
+  const std::string_view word = rule.substr(0, rule.find_first_of(" _"));
+  const auto* const name = std::ranges::find_if(kNames, [&](const auto& each) {
+    return word.starts_with(each.first) || word.substr(0, word.find(',')) == each.second;
+  });
+  if (name == std::end(kNames)) return refuse("this is no kind of rule");
+  const std::string kind(name->second);
+  if (kind == "merge") return refuse("merge rules are not supported, but --exclude-from is");
+  if (name > &kNames[3]) return refuse(kind + " rules are not supported");
+  if (word != name->first && word != kind)
+    return refuse("modifiers are not supported, and a space must follow the kind");
+  if (kind == "clear") return word == rule ? Add("!", false) : refuse("clear takes no pattern");
+  if (rule.size() <= word.size() + 1) return refuse("the pattern is missing");
+  return AddPattern(rule.substr(word.size() + 1), kind == "include"   ? kInclude
+                                                  : kind == "exclude" ? kExclude
+                                                                      : kProtect);
+}
+
+Status PathFilter::AddPattern(std::string_view pattern, Kind kind) {
+  Rule rule{.kind = kind};
   if (pattern.ends_with(' ') || pattern.ends_with('\t')) padded_.emplace_back(pattern);
   rule.only_directories = pattern.ends_with('/');
   if (rule.only_directories) pattern.remove_suffix(1);
@@ -120,6 +149,14 @@ bool PathFilter::Rule::Matches(std::string_view path) const {
 }
 
 bool PathFilter::Excludes(std::string_view path, bool is_directory) const {
+  return Matches(path, is_directory, kInclude | kExclude);
+}
+
+bool PathFilter::Protects(std::string_view path, bool is_directory, bool deletes_excluded) const {
+  return Matches(path, is_directory, deletes_excluded ? kProtect : kInclude | kExclude | kProtect);
+}
+
+bool PathFilter::Matches(std::string_view path, bool is_directory, int kinds) const {
   if (rules_.empty()) return false;
   const std::string slashed = "/" + std::string(path) + "/";
   const std::string_view rooted(slashed.data(), slashed.size() - 1);
@@ -128,7 +165,7 @@ bool PathFilter::Excludes(std::string_view path, bool is_directory) const {
     for (const size_t number : numbers) {
       if (number > first) return;
       const Rule& rule = rules_[number];
-      if (rule.only_directories && !is_directory) continue;
+      if ((rule.kind & kinds) == 0 || (rule.only_directories && !is_directory)) continue;
       if (rule.Matches(rooted) || (rule.with_directory && is_directory && rule.Matches(slashed)))
         first = number;
     }
@@ -136,7 +173,7 @@ bool PathFilter::Excludes(std::string_view path, bool is_directory) const {
   const auto named = by_name_.find(std::string(rooted.substr(rooted.rfind('/') + 1)));
   if (named != by_name_.end()) search(named->second);
   search(others_);
-  return first < rules_.size() && !rules_[first].include;
+  return first < rules_.size() && rules_[first].kind != kInclude;
 }
 
 }  // namespace cairn::cli

@@ -71,6 +71,8 @@ Result<RsyncItem> RsyncOperands::Top(const std::vector<CopyOperand>& sources,
   const Result<Info> present = run_.to.Stat(destination, true);
   if (present.code() != StatusCode::kNotFound) CAIRN_RETURN_IF_ERROR(present.status());
   if (present.ok() && IsDirectoryInfo(*present)) return top;
+  if (options_.makes_path && !run_.options.copy.dry_run)
+    CAIRN_RETURN_IF_ERROR(MakePath(run_.to, DirectoryPrefix(destination)));
   const std::string name(top.sources.front().listed.After());
   if (sources.size() == 1 && !IsDirectoryInfo(*last) && top.sources.front().listed.Child(name).named() &&
       !destination.ends_with('/')) {
@@ -80,7 +82,7 @@ Result<RsyncItem> RsyncOperands::Top(const std::vector<CopyOperand>& sources,
   }
   if (present.ok())
     return Status(StatusCode::kNotDirectory, run_.to.Name(destination) + " is not a directory");
-  CAIRN_RETURN_IF_ERROR(run_.to.Stat(DirectoryPrefix(destination), true).status());
+  if (!options_.makes_path) CAIRN_RETURN_IF_ERROR(run_.to.Stat(DirectoryPrefix(destination), true).status());
   if (!run_.options.copy.dry_run && !top.is_copied())
     CAIRN_RETURN_IF_ERROR(run_.to.MakeDirectory(destination, 0777));
   return top;

@@ -17,6 +17,7 @@ class RsyncOperands {
  public:
   struct Options {
     bool relative = false;
+    bool makes_path = false;
     std::optional<PathList> files_from;
   };
   RsyncOperands(RsyncRun& run, Options options) : run_(run), options_(std::move(options)) {}

@@ -7,6 +7,7 @@
 
 #include <atomic>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -14,6 +15,7 @@
 #include "cli/copy/content.h"
 #include "cli/copy/metadata.h"
 #include "cli/copy/reporter.h"
+#include "cli/rsync/backups.h"
 #include "cli/rsync/mode_rules.h"
 #include "cli/rsync/path_filter.h"
 
@@ -22,7 +24,7 @@ namespace cairn::cli {
 enum class EntryChange : uint8_t { kNone, kNew, kType, kContent, kLink, kAttributes, kDelete, kRemove };
 
 struct RsyncOptions {
-  // By --chown and --chmod.
+  // By --chown, --chmod, --no-owner and --no-group.
   void Adjust(client::Attributes& attr) const {
     attr.uid = uid.value_or(attr.uid);
     attr.gid = gid.value_or(attr.gid);
@@ -34,6 +36,10 @@ struct RsyncOptions {
   bool update = false, only_existing = false, ignore_existing = false;
   bool follow_links = false, one_file_system = false;
   bool deletes = false, deletes_excluded = false, removes_sources = false;
+  bool in_place = false, keeps_modes = false;
+  uint32_t umask = 0;
+  uint64_t least_bytes = 0, most_bytes = UINT64_MAX;
+  std::optional<BackupOptions> backup;
   uint64_t most_deletes = UINT64_MAX;
   std::optional<uint32_t> uid, gid;
   ModeRules modes;
@@ -64,6 +70,17 @@ struct RsyncRun {
     return SetMode(to, directory, present.attr.mode | 0700);
   }
 
+  Result<bool> Differs(const CopyTask& task, const client::Attributes& present) const {
+    return MetadataDiffers(from, to, task, present, options.copy.preserve);
+  }
+  Status Equalize(const CopyTask& task) const {
+    return EqualizeMetadata(from, to, task, options.copy.preserve);
+  }
+  // Of anything but a directory.
+  Status Remove(const std::string& destination) const {
+    return backups ? backups->Move(destination) : to.Remove(destination);
+  }
+
   const RsyncOptions& options;
   Tree& from;
   Tree& to;
@@ -71,7 +88,8 @@ struct RsyncRun {
   CopyReporter& reporter;
   // The path of a directory ends with a slash.
   const std::function<void(EntryChange, const std::string& path)> changed;
-  std::set<FileKey> operands = {};  // the sources as they were named; constant once the walk has begun
+  std::set<FileKey> operands = {};        // the sources as they were named; constant once the walk has begun
+  std::unique_ptr<Backups> backups = {};  // likewise; null without --backup
   std::atomic<bool> failed{false};
   std::atomic<bool> incomplete{false};
   std::atomic<bool> lacked_room{false};

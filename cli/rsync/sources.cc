@@ -107,7 +107,19 @@ CopyTask RsyncItem::Task(const RsyncOptions& options) const {
       path.empty() && whole() ? *std::ranges::find_if(sources, &RsyncSource::whole) : sources.front();
   CopyTask task{source.path, destination, source.info};
   options.Adjust(task.info.attr);
+  task.info.attr.mode = mode.value_or(task.info.attr.mode);
   return task;
+}
+
+Status ChooseMode(const RsyncRun& run, RsyncItem& item) {
+  if (!run.options.keeps_modes) return Status::Ok();
+  const client::Attributes wanted = item.Task(run.options).info.attr;
+  if (item.present && item.present->attr.type == wanted.type) {
+    item.mode = item.present->attr.mode;
+  } else {
+    CAIRN_ASSIGN_OR_RETURN(item.mode, ModeOfNewEntry(run.to, item.destination, wanted, run.options.umask));
+  }
+  return Status::Ok();
 }
 
 void ForEachChild(RsyncRun& run, TreeWalk::Directory& walked, const RsyncItem& directory,

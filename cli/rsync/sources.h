@@ -47,7 +47,11 @@ struct RsyncItem {
   std::string destination;
   std::vector<RsyncSource> sources = {};  // directories, which are merged, or else the first other file
   std::optional<Info> present = {};
+  std::optional<uint32_t> mode = {};  // with --no-perms
 };
+
+// Sets its `mode`, before the destination changes.
+Status ChooseMode(const RsyncRun& run, RsyncItem& item);
 
 // Gives each child that has a source once. One that cannot be examined is a failure of the run.
 void ForEachChild(RsyncRun& run, TreeWalk::Directory& walked, const RsyncItem& directory,

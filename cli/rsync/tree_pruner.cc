@@ -41,7 +41,9 @@ Status TreePruner::CheckSourcesUnchanged(const RsyncItem& directory) const {
 }
 
 bool TreePruner::Protects(const std::string& path, const Info& present) const {
-  return !run_.options.deletes_excluded && run_.options.filter.Excludes(path, IsDirectoryInfo(present));
+  if (run_.backups && run_.backups->Protects(path, present)) return true;
+  if (run_.options.copy.partial && run_.failed && IsPartName(BaseName(path))) return true;
+  return run_.options.filter.Protects(path, IsDirectoryInfo(present), run_.options.deletes_excluded);
 }
 
 bool TreePruner::Crosses(const RsyncItem& directory, const Info& present) const {
@@ -59,8 +61,7 @@ Status TreePruner::Prune(TreeWalk::Directory& walked, const RsyncItem& directory
             run_.to.Name(directory.destination) + ": was replaced during the copy; copy it again"};
   if (directory.is_copied() && !run_.options.copy.dry_run) {
     CAIRN_RETURN_IF_ERROR(run_.MakeWritable(directory.destination, *now));
-    walked.Finally(
-        [this, &directory] { return EqualizeMetadata(run_.from, run_.to, directory.Task(run_.options)); });
+    walked.Finally([this, &directory] { return run_.Equalize(directory.Task(run_.options)); });
   }
   const auto needless = [&](const Listed& entry) {
     return !entry.status.ok() &&
@@ -93,7 +94,7 @@ Status TreePruner::PruneEntry(TreeWalk::Directory& walked, const RsyncItem& dire
     if (emptied) return entries_.Update(item);
     return Status(StatusCode::kFailedPrecondition,
                   run_.to.Name(item.destination) +
-                      ": is not replaced, because a filter, --max-delete or an error keeps a part");
+                      ": is not replaced, because a filter, a backup, --max-delete or an error keeps a part");
   };
   walked.Descend([=, this](TreeWalk::Directory& below) { return Empty(below, item, present, replace); });
   return Status::Ok();
@@ -134,8 +135,9 @@ void TreePruner::Delete(TreeWalk::Directory& walked, const RsyncItem& item, cons
     if (!empty || ++deletes_ > run_.options.most_deletes) return Status::Ok();
     if (!run_.options.copy.dry_run)
       CAIRN_RETURN_IF_ERROR(is_directory ? run_.to.RemoveDirectory(item.destination)
-                                         : run_.to.Remove(item.destination));
-    if (of_parent != nullptr) --*of_parent;
+                                         : run_.Remove(item.destination));
+    const bool backup_stays = !is_directory && run_.options.backup && run_.options.backup->directory.empty();
+    if (of_parent != nullptr && !backup_stays) --*of_parent;
     run_.meters.progress->AddFile();
     run_.changed(EntryChange::kDelete, is_directory ? item.path + "/" : item.path);
     return Status::Ok();

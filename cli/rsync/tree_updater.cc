@@ -11,6 +11,9 @@ constexpr size_t kMostListedEntries = 5000;  // further ones of a destination ar
 
 void TreeUpdater::Run(RsyncItem top) {
   top_is_copied_ = top.is_copied();
+  const std::string directory = top.is_directory() ? top.destination : DirectoryPrefix(top.destination);
+  if (run_.options.backup)
+    run_.backups = std::make_unique<Backups>(run_.to, run_.reporter, *run_.options.backup, directory);
   TreeWalk walk({.threads = run_.options.copy.small_jobs,
                  .parallel_visits = true,
                  .failed = [this](const Status& status) { run_.Fail(status); },
@@ -21,7 +24,6 @@ void TreeUpdater::Run(RsyncItem top) {
   });
   pruner_.Run(walk, top.present.value_or(Info()).device);
   if (run_.options.copy.dry_run || run_.reporter.stopped()) return;
-  const std::string directory = top.is_directory() ? top.destination : DirectoryPrefix(top.destination);
   if (!top.is_directory())
     RemoveAbandoned(run_.to, directory, kNamesSearchedForOneFile,
                     [&](const std::string& copy) { return copy == BaseName(top.destination); });
@@ -58,8 +60,7 @@ Status TreeUpdater::EnterDirectory(RsyncItem& directory) {
   run_.meters.progress->AddFile();
   const std::string shown = directory.path.empty() ? "./" : directory.path + "/";
   if (directory.present && IsDirectoryInfo(*directory.present)) {
-    const Result<bool> differs =
-        MetadataDiffers(run_.from, run_.to, directory.Task(run_.options), directory.present->attr);
+    const Result<bool> differs = run_.Differs(directory.Task(run_.options), directory.present->attr);
     if (differs.ok() && *differs) run_.changed(EntryChange::kAttributes, shown);
     // Its entries do not depend on these.
     run_.Fail(differs.status());
@@ -68,17 +69,22 @@ Status TreeUpdater::EnterDirectory(RsyncItem& directory) {
       // A directory that has become private is closed before it gets new files. Its end reports any error.
       CopyTask early = directory.Task(run_.options);
       early.info.attr.mtime = now.attr.mtime;
-      if (EqualizeMetadata(run_.from, run_.to, early).ok()) now.attr.mode = early.info.attr.mode;
+      if (run_.Equalize(early).ok()) now.attr.mode = early.info.attr.mode;
     }
     run_.Fail(run_.MakeWritable(directory.destination, now));
     return Status::Ok();
   }
   if (!run_.options.copy.dry_run) {
-    if (directory.present) CAIRN_RETURN_IF_ERROR(run_.to.Remove(directory.destination));
+    if (directory.present) CAIRN_RETURN_IF_ERROR(run_.Remove(directory.destination));
     CAIRN_RETURN_IF_ERROR(run_.to.MakeDirectory(directory.destination, 0700));
     if (geteuid() != 0) {  // a default ACL may have withheld the owner's rights
       CAIRN_ASSIGN_OR_RETURN(const Info made, run_.to.Stat(directory.destination, false));
       CAIRN_RETURN_IF_ERROR(run_.MakeWritable(directory.destination, made));
+    }
+    if (run_.options.gid == kKeptId) {  // then its set-group-id bit decides the group of its entries
+      CopyTask early = directory.Task(run_.options);
+      early.info.attr.mode = (early.info.attr.mode & 02000) | 0700;
+      CAIRN_RETURN_IF_ERROR(run_.Equalize(early));
     }
   }
   run_.changed(std::exchange(directory.present, std::nullopt) ? EntryChange::kType : EntryChange::kNew,
@@ -89,7 +95,10 @@ Status TreeUpdater::EnterDirectory(RsyncItem& directory) {
 Status TreeUpdater::VisitDirectory(TreeWalk::Directory& walked, RsyncItem& directory) {
   CAIRN_ASSIGN_OR_RETURN(const bool enters, MayEnter(directory));
   if (!enters) return Status::Ok();
-  if (directory.is_copied()) CAIRN_RETURN_IF_ERROR(EnterDirectory(directory));
+  if (directory.is_copied()) {
+    CAIRN_RETURN_IF_ERROR(ChooseMode(run_, directory));
+    CAIRN_RETURN_IF_ERROR(EnterDirectory(directory));
+  }
   if (top_is_copied_ ? directory.path.empty()
                      : directory.is_copied() && directory.path.find('/') == std::string::npos) {
     CAIRN_ASSIGN_OR_RETURN(const std::optional<Info> made, run_.Find(directory.destination));
@@ -100,7 +109,7 @@ Status TreeUpdater::VisitDirectory(TreeWalk::Directory& walked, RsyncItem& direc
   walked.Finally([this, item = directory, prunes] {
     if (*prunes) pruner_.Add(item);
     if (run_.options.copy.dry_run || !item.is_copied()) return Status::Ok();
-    return EqualizeMetadata(run_.from, run_.to, item.Task(run_.options));
+    return run_.Equalize(item.Task(run_.options));
   });
   return Status::Ok();
 }

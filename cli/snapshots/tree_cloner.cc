@@ -4,7 +4,6 @@
 
 #include "cli/copy/interruption.h"
 #include "cli/copy/metadata.h"
-#include "proto/cairn/snapshot_ops.pb.h"
 
 namespace cairn::cli {
 namespace {
@@ -104,15 +103,8 @@ Status TreeCloner::FinishLeaf(const CopyTask& task) const {
 
 Status TreeCloner::ShareChunks(const CopyTask& task) const {
   CAIRN_ASSIGN_OR_RETURN(const InodeId target, EnsureOwnerMode(tree_, task.destination, 0600));
-  proto::SnapshotRequest request;
-  request.mutable_clone()->set_source(task.info.attr.inode.value());
-  request.mutable_clone()->set_target(target.value());
-  for (proto::SnapshotReply reply;;) {
-    const Status status = source_.client->SnapshotCall(source_.caller, request, &reply);
-    if (!status.ok()) return AtPath(status, task.source);
-    if (!reply.unfinished()) return Status::Ok();
-    CAIRN_RETURN_IF_ERROR(CheckInterrupted());
-  }
+  const Status status = cli::ShareChunks(*source_.client, source_.caller, task.info.attr.inode, target);
+  return status.ok() ? status : AtPath(status, task.source);
 }
 
 Status TreeCloner::CopyMetadata(const CopyTask& task) const {

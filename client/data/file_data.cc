@@ -32,6 +32,7 @@
 #include "client/read/paged_reader.h"
 #include "client/read/prefetcher.h"
 #include "client/read/quorum_reader.h"
+#include "client/read/range_digester.h"
 #include "client/read/replica_ranker.h"
 #include "client/read/small_reader.h"
 #include "client/write/pending_commit.h"
@@ -82,7 +83,9 @@ struct FileDataParts {
                fetcher, prefetcher, small_reader),
         quorum_reader({inode, options, *context.counters, *context.master, monitor, shape, caller, lease, layout,
                        pipeline.flusher(), pipeline.view(), ranker, reader}),
-        extents(options, monitor, shape, caller, lease, layout, pipeline.flusher(), pipeline.view(), ranker, reader),
+        asker(options, monitor, caller, ranker),
+        extents(options, monitor, shape, lease, layout, pipeline.flusher(), pipeline.view(), asker, reader),
+        digester(shape, lease, layout, pipeline.flusher(), pipeline.view(), asker, context.options.rules),
         planner(shape, lease, layout, pipeline.flusher(), pipeline.view(), extents),
         stager(options, *context.servers, monitor, caller, pipeline.chunks(), pipeline.sender(), ranker) {}
 
@@ -101,7 +104,9 @@ struct FileDataParts {
   SmallReader small_reader;
   FileReader reader;
   QuorumReader quorum_reader;
+  ReplicaAsker asker;
   ExtentFinder extents;
+  RangeDigester digester;
   CopyPlanner planner;
   CopyStager stager;
 };
@@ -198,6 +203,10 @@ class FileDataHandle final : public FileData {
   Result<std::map<uint64_t, ReadSource>> Sources() override {
     const FileLock lock(file_->monitor);
     return ListChunkSources(file_->shape, file_->lease, file_->layout, file_->pipeline.flusher(), file_->pipeline.view());
+  }
+  Status Digests(uint64_t offset, std::span<wire::Digest> digests) override {
+    const FileLock lock(file_->monitor);
+    return file_->digester.Digests(offset, digests);
   }
   Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) override {
     return file_->pipeline.writer().Write(offset, data, now);

@@ -35,6 +35,7 @@
 #include "common/ids.h"
 #include "common/replication/types.h"
 #include "common/status.h"
+#include "common/wire/messages.h"
 
 namespace cairn::client {
 
@@ -109,6 +110,10 @@ class FileData {
   // The chunks that hold data, by their offset, each with the length of its range in the file. Flushes first.
   virtual Result<std::map<uint64_t, ReadSource>> Sources() {
     return Status(StatusCode::kNotSupported, "this file has no replicas");
+  }
+  // See Replicas::Digests.
+  virtual Status Digests(uint64_t offset, std::span<wire::Digest> digests) {
+    return {StatusCode::kNotSupported, "this file has no replicas"};
   }
   virtual Status Write(uint64_t offset, std::span<const std::byte> data, TimeSpec now) = 0;
   // Appends at `offset`, the end of the file. If this client dies, the file keeps a prefix of such writes, and each of up to

@@ -43,6 +43,19 @@ Result<std::map<uint64_t, ReadSource>> ReadOps::Sources(Handle number) {
                        [&] { return handle->file->data->Sources(); });
 }
 
+Status ReadOps::Digests(Handle number, uint64_t offset, std::span<wire::Digest> digests) {
+  const HandlePtr handle = handles_->Find(number);
+  if (!handle || !handle->flags.read) return BadHandle();
+  if (offset % wire::kDigestRangeBytes != 0)
+    return {StatusCode::kInvalidArgument, "digests begin at a multiple of 64 KiB"};
+  const auto ask = [&]() -> Result<bool> {
+    CAIRN_RETURN_IF_ERROR(handle->file->data->Digests(offset, digests));
+    return true;
+  };
+  return runner_->Read({handle->file, handle->caller, {.kind = LeaseKind::kRead, .offset = offset}}, ask)
+      .status();
+}
+
 Result<size_t> ReadOps::ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer,
                                  const StatusFlags& flags, QuorumRead* quorum) {
   const FilePtr& file = handle.file;

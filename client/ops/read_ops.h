@@ -29,6 +29,7 @@ class ReadOps {
   Result<std::optional<uint64_t>> Seek(Handle number, uint64_t offset, bool data);
   // As in FileData.
   Result<std::map<uint64_t, ReadSource>> Sources(Handle number);
+  Status Digests(Handle number, uint64_t offset, std::span<wire::Digest> digests);
 
   // Read for a handle that was found and checked.
   Result<size_t> ReadFile(OpenHandle& handle, uint64_t offset, std::span<std::byte> buffer,

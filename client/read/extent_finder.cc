@@ -1,38 +1,23 @@
 #include "client/read/extent_finder.h"
 
 #include <algorithm>
-#include <memory>
-#include <span>
-#include <utility>
 #include <vector>
 
 #include "client/read/read_deadline.h"
 
 namespace cairn::client {
-namespace {
-
-// After this much silence, ask the next replica if there is one.
-constexpr int64_t kPatienceMs = 1000;
-
-struct Answer {
-  bool done = false;
-  Result<wire::ExtentsReply> reply = Status(StatusCode::kUnavailable, "no answer yet");
-};
-
-}  // namespace
 
 ExtentFinder::ExtentFinder(const FileDataOptions& options, FileMonitor& monitor, const FileShape& shape,
-                           const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout,
-                           Flusher& flusher, WriteView& view, ReplicaRanker& ranker, const FileReader& reader)
+                           const LeaseState& lease, LayoutCache& layout, Flusher& flusher, WriteView& view,
+                           ReplicaAsker& asker, const FileReader& reader)
     : options_(options),
       monitor_(monitor),
       shape_(shape),
-      caller_(caller),
       lease_(lease),
       layout_(layout),
       flusher_(flusher),
       view_(view),
-      ranker_(ranker),
+      asker_(asker),
       reader_(reader) {}
 
 Result<std::optional<uint64_t>> ExtentFinder::Seek(uint64_t offset, bool data) {
@@ -64,50 +49,18 @@ Result<wire::ExtentsReply> ExtentFinder::Query(const ReadSource& source, uint64_
   if (source.kind == ReadSource::kZeros) return wire::ExtentsReply{};
   const wire::ExtentsRequest request{
       .chunk = source.chunk, .want = source.want, .exact = source.exact, .offset = offset};
-  Status failure(StatusCode::kUnavailable, "no replica");
-  const std::vector<ServerId> order = ranker_.Rank(source.servers, request.chunk);
-  for (const ServerId server : order) {
-    const auto answer = std::make_shared<Answer>();
-    caller_.Call(
-        server, wire::MessageType::kExtents, net::SharedBytes::Own(wire::Encode(request)), {}, kAskTimeoutMs,
-        [self = monitor_.Pin(this), answer](const Status& transport, std::span<const std::byte> meta,
-                                            const net::SharedBytes&) {
-          Result<wire::ExtentsReply> reply = transport.ok() ? wire::DecodeExtentsReply(meta) : transport;
-          const FileLock lock(self->monitor_);
-          answer->reply = std::move(reply);
-          answer->done = true;
-          self->monitor_.NotifyAll();
-        });
-    const int64_t asked_ns = monitor_.Now();
-    const int64_t patience_ms =
-        std::min(options_.read_timeout_ms, server == order.back() ? kAskTimeoutMs : kPatienceMs);
-    while (!answer->done) {
-      const int64_t deadline =
-          std::max(asked_ns, caller_.ProgressNanos(server, asked_ns)) + patience_ms * kNanosPerMilli;
-      if (monitor_.Now() >= deadline) break;
-      if (monitor_.shut_down()) return ShuttingDown();
-      if (monitor_.Wait(deadline))
-        return Status(StatusCode::kInterrupted, "interrupted while seeking data or a hole");
-    }
-    const Status status = answer->reply.ok() ? answer->reply->status : answer->reply.status();
-    if (!status.ok()) {
-      // A replica that is away is worth waiting for, whatever the others say.
-      if (server == order.front() || ReadDeadline::IsRefusal(failure.code())) failure = status;
-      ranker_.Suspect(server);
-      continue;
-    }
-    wire::ExtentsReply reply = *std::move(answer->reply);
-    reply.chunk_length = std::min(reply.chunk_length, source.length);
-    reply.complete_to = std::min(reply.complete_to, source.length);
-    for (wire::DataRange& range : reply.ranges)
-      range.length = range.offset < source.length ? std::min(range.length, source.length - range.offset) : 0;
-    // Ranges are whole blocks: one that reached past `offset` may end before it now.
-    std::erase_if(reply.ranges, [&](const wire::DataRange& range) {
-      return range.length == 0 || range.offset + range.length <= offset;
-    });
-    return reply;
-  }
-  return failure;
+  CAIRN_ASSIGN_OR_RETURN(
+      wire::ExtentsReply reply,
+      asker_.Ask(source, wire::MessageType::kExtents, wire::Encode(request), wire::DecodeExtentsReply));
+  reply.chunk_length = std::min(reply.chunk_length, source.length);
+  reply.complete_to = std::min(reply.complete_to, source.length);
+  for (wire::DataRange& range : reply.ranges)
+    range.length = range.offset < source.length ? std::min(range.length, source.length - range.offset) : 0;
+  // Ranges are whole blocks: one that reached past `offset` may end before it now.
+  std::erase_if(reply.ranges, [&](const wire::DataRange& range) {
+    return range.length == 0 || range.offset + range.length <= offset;
+  });
+  return reply;
 }
 
 Result<std::optional<uint64_t>> ExtentFinder::SeekOnce(uint64_t offset, bool data) {

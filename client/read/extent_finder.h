@@ -8,13 +8,12 @@
 
 #include "client/io/data_options.h"
 #include "client/io/monitor.h"
-#include "client/io/server_caller.h"
 #include "client/layout/file_shape.h"
 #include "client/layout/layout_cache.h"
 #include "client/layout/lease_state.h"
 #include "client/layout/read_source.h"
 #include "client/read/file_reader.h"
-#include "client/read/replica_ranker.h"
+#include "client/read/replica_asker.h"
 #include "client/write/flusher.h"
 #include "client/write/write_view.h"
 #include "common/wire/messages.h"
@@ -24,8 +23,8 @@ namespace cairn::client {
 class ExtentFinder {
  public:
   ExtentFinder(const FileDataOptions& options, FileMonitor& monitor, const FileShape& shape,
-               const ServerCaller& caller, const LeaseState& lease, LayoutCache& layout, Flusher& flusher,
-               WriteView& view, ReplicaRanker& ranker, const FileReader& reader);
+               const LeaseState& lease, LayoutCache& layout, Flusher& flusher, WriteView& view,
+               ReplicaAsker& asker, const FileReader& reader);
 
   // See FileData::Seek.
   Result<std::optional<uint64_t>> Seek(uint64_t offset, bool data) CAIRN_REQUIRES(FileRole::kLock);
@@ -38,12 +37,11 @@ class ExtentFinder {
   const FileDataOptions& options_;
   FileMonitor& monitor_;
   const FileShape& shape_;
-  const ServerCaller& caller_;
   const LeaseState& lease_;
   LayoutCache& layout_;
   Flusher& flusher_;
   WriteView& view_;
-  ReplicaRanker& ranker_;
+  ReplicaAsker& asker_;
   const FileReader& reader_;
 };
 

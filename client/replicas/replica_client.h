@@ -30,6 +30,9 @@ class ReplicaClient final : public Replicas {
   Result<size_t> Read(Handle number, uint64_t offset, std::span<std::byte> buffer, ReadQuorum quorum,
                       std::vector<ReplicaDifference>* differences) override;
   Result<std::vector<ChunkLocation>> Locate(Handle number) override;
+  Status Digests(Handle number, uint64_t offset, std::span<wire::Digest> digests) override {
+    return deps_.reads->Digests(number, offset, digests);
+  }
 
  private:
   // Returns the servers whose replicas the master repairs.

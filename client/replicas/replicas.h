@@ -7,6 +7,7 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <span>
 #include <string>
@@ -59,6 +60,11 @@ class Replicas {
 
   // The chunks of a file that is open for reading, in order. Holes have none.
   virtual Result<std::vector<ChunkLocation>> Locate(Handle handle) = 0;
+
+  // For each 64 KiB from `offset` on, which is a multiple of that: the first 16 bytes of the SHA-256 of what
+  // a read would return, padded with zeros. Chunkservers compute them. All zero where none could, which
+  // equals nothing: read that range instead.
+  virtual Status Digests(Handle handle, uint64_t offset, std::span<std::array<uint8_t, 16>> digests) = 0;
 };
 
 }  // namespace cairn::client

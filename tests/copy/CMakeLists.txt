@@ -5,3 +5,4 @@ cairn_python_test(cp_test cp_test.py ARGS $<TARGET_FILE:cairn> TIMEOUT 400 LABEL
 cairn_pytest(sick_server_test test_sick_server.py TIMEOUT 400 LABELS cluster fuse)
 cairn_pytest(rsync_test test_rsync.py TIMEOUT 900 LABELS cluster fuse)
 cairn_pytest(rsync_flags_test test_rsync_flags.py TIMEOUT 1800 LABELS cluster fuse)
+cairn_pytest(copy_differences_test test_differences.py TIMEOUT 1200 LABELS cluster fuse)

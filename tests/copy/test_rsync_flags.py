@@ -16,6 +16,10 @@ USER = ["setpriv", "--reuid=1", "--regid=1", "--groups=7"]
 FLAGS = ["-u", "-x", "-R", "-L", "--ignore-existing", "--existing", "--size-only", "--delete", "--delete",
          "-c", "--delete-excluded", "--remove-source-files", "--chown=2:7", "--chown=:7", "--chmod=D750,F640",
          "--chmod=u+rwX,go-w", "--chmod=Dg+s,o=", "-vhP", "--stats", "-rlptgoD"]
+BACKUP_FLAGS = ["--max-size=9", "--max-size=300KB-1", "--min-size=9", "--min-size=0.1K", "--no-perms", "--no-owner",
+                "--no-group", "--no-perms", "--inplace", "--backup-dir=../old", "--backup-dir=../old/new", "-b",
+                "--suffix=.bak", "--delete", "--delete", "--delete-excluded", "--chmod=ugo=rwX", "--mkpath",
+                "-W", "--partial"]
 SOURCES = [["one/"], ["one/"], ["one"], ["one/", "two/"], ["two", "one/"], ["one/a", "two/b", "one/b"]]
 
 
@@ -116,6 +120,113 @@ def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
             pytest.fail(wrong)
 
 
+def remove_what_rsync_leaves_to_chance(top, flags):
+    """Without -p, it gives a new entry the mode of one of another type that had the name. It copies the modes of entries
+    with extended attributes, and leaves its own rights on directories. And which name of a linked file comes
+    first decides whose mode and group all get."""
+    for path in below(top) if "--no-perms" in flags else []:
+        for key in os.listxattr(path, follow_symlinks=False):
+            if key.startswith("user."):
+                os.removexattr(path, key)
+            elif key.endswith("default"):
+                run("setfacl", "-m", "d:u::rwx", path)
+    for path in below(top / "one"):
+        old = top / "copy" / path.relative_to(top / "one")
+        changes_type = os.path.lexists(old) and stat.S_IFMT(old.lstat().st_mode ^ path.lstat().st_mode) != 0
+        if "--no-perms" in flags and changes_type and old.parent.resolve() == old.parent:
+            run("rm", "-r", old)
+    for path in below(top / "one"):
+        if any(flag.startswith("--no-") for flag in flags) and not path.is_dir() and path.lstat().st_nlink > 1:
+            path.unlink()
+    for path in top / "one", top / "copy", *below(top):
+        if "--inplace" in flags and stat.S_ISREG(path.lstat().st_mode):  # Cairn replaces set-id files
+            path.chmod(path.stat().st_mode & 0o1777)
+        if path.lstat().st_mtime > 10**9:
+            os.utime(path, ns=(0, 10**17), follow_symlinks=False)
+
+
+def contents(top):
+    return {name: (int(entry[0], 8) >> 12, entry[5]) for name, entry in described(top).items()
+            if not stat.S_ISDIR(int(entry[0], 8))}
+
+
+def take_backups(top, flags):
+    """By the name of the original. Those beside it are removed."""
+    values = dict(flag.split("=", 1) for flag in flags if "=" in flag)
+    directory = values.get("--backup-dir", "")
+    suffix = values.get("--suffix", "" if directory else "~")
+    found = {name.removesuffix(suffix): each for name, each in contents(top / "copy" / directory).items()
+             if name.endswith(suffix)}
+    if "-b" in flags and not directory:
+        run("find", top, "-name", f"*{suffix}", "-delete")
+        run("find", top, "-type", "d", "-exec", "touch", "{}", "+")  # rsync then copies no times of directories
+    return found
+
+
+@pytest.mark.parametrize("direction", ["in", "out"])
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_flags_of_backup_scripts_leave_what_those_of_rsync_leave(site, public, seed, direction):
+    name = f"backup-{direction}{seed}"
+    dice, user = random.Random(name), USER if seed % 2 else []
+    flags = dice.sample(BACKUP_FLAGS, 4)
+    for pattern in dice.sample(PATTERNS[:-2], dice.randrange(4)):
+        flags.append("--filter=" + dice.choice(["- ", "+_", "P ", "protect ", "exclude_", "include "]) + pattern)
+    if any(flag.startswith("--backup-dir") for flag in flags):  # rsync's --inplace makes no directories there
+        flags = [flag for flag in flags if flag != "--inplace"]
+    elif "-b" in flags:  # with these, rsync deletes the backups that it has just made
+        flags = [flag for flag in flags if not flag.startswith(("--delete-ex", "--filter=+", "--filter=in"))]
+    if any(flag.startswith("--delete") for flag in flags):
+        flags.append("--delete-after")
+    theirs, local, mounted = public / f"{name}-rsync", public / name, site.top.parent / name
+    grow(theirs, dice, flags, user)
+    remove_what_rsync_leaves_to_chance(theirs, flags)
+    for top in (local, mounted):
+        run("cp", "-a", theirs, top)
+    before = contents(theirs / "copy")
+    remote = f"cairn://{site.address('master')}/{name}"
+    origin, target, ours = (local, remote, mounted) if direction == "in" else (remote, local, local)
+    copy = "new/deep/copy" if "--mkpath" in flags and seed % 3 == 0 else "copy"
+    expected = attempt(*user, "rsync", "-aHX" if "--no-perms" in flags else "-aHAX", "--numeric-ids",
+                       "--no-inc-recursive", *flags, f"{theirs}/one/", theirs / copy)
+    found = attempt(*user, "env", "-i", public / "cairn", "rsync", *flags, f"{origin}/one/", f"{target}/{copy}")
+    print([*user, *flags], expected.stderr, found.stderr, sep="\n")
+    assert found.returncode == min(expected.returncode, 1)
+    backups, of_rsync = take_backups(ours, flags), take_backups(theirs, flags)
+    assert backups.items() <= before.items()
+    if "deletes were left out" in found.stderr or "could not make way" in expected.stderr:
+        return  # rsync then passes over other names of that file too
+    assert backups.keys() >= of_rsync.keys() & before.keys()  # it misses some, and makes some twice
+    assert not differences(ours / copy, theirs / copy, flags)
+
+
+def test_backups_inside_the_destination_outlive_deletes(copies):
+    copies.make("private/file", "gone")
+    (copies.source / "private").chmod(0o700)
+    copies.rsync()
+    (copies.source / "gone").unlink()
+    for night in "one", "two":
+        (copies.source / "private/file").write_text(night + night[0] * len(below(copies.mounted)))
+        copies.rsync("--delete", f"--backup-dir=old/{night}")
+    assert set(described(copies.mounted / "old")) == {
+        "one", "one/gone", "one/private", "one/private/file", "two", "two/private", "two/private/file"}
+    assert (copies.mounted / "old/one/private/file").read_text() == "private/file"
+    assert stat.S_IMODE((copies.mounted / "old/one/private").stat().st_mode) == 0o700
+    (copies.source / "private/file").unlink()
+    assert "destination itself" in copies.rsync("--delete", "--backup-dir=.", "-f", "P /old", code=1).stderr
+    assert (copies.mounted / "private/file").exists()
+
+
+def test_a_backup_reaches_another_volume(site, copies):
+    site.cairn("volume", "create", "attic")
+    copies.make("file")
+    (copies.source / "link").symlink_to("file")
+    copies.rsync()
+    before = described(copies.mounted)
+    run("find", copies.source, "-mindepth", "1", "-delete")
+    copies.rsync("--delete", "--backup-dir=cairn:/attic/old")
+    assert described(site.top.parent / "attic/old") == before and not below(copies.mounted)
+
+
 @pytest.mark.parametrize("seed", SEEDS)
 def test_filters_judge_listed_names_as_those_of_rsync_do(copies, seed):
     dice = random.Random(seed)
@@ -206,7 +317,10 @@ def test_a_hard_link_across_volumes_is_copied(site, copies, command):
 @pytest.mark.parametrize("words, code, said", [
     (["backup@nas.invalid:data"], 2, "ssh"), (["old@host:copy"], 0, "entries changed"),
     (["backup-2027-01-01T02:00"], 0, "local path"), (["data@2027-01-01T02:00"], 0, "local path"),
-    (["--exclude=keep ", "to"], 0, "ends in a space"), (["--backup-dir=old", "to"], 2, "--backup-dir is"),
+    (["--exclude=keep ", "to"], 0, "ends in a space"), (["--link-dest=old", "to"], 2, "--link-dest is"),
+    (["-f", ": .rules", "to"], 2, "dir-merge rules"), (["--filter=hide x", "to"], 2, "hide rules"),
+    (["-f", "-! x", "to"], 2, "modifiers"), (["--max-size=big", "to"], 2, "--max-size"),
+    (["-b", "--suffix=", "to"], 2, "needs a --suffix"), (["--mkpath", "a/b/to"], 0, "entries changed"),
     (["-e", "ssh", "to"], 2, "cairn://"), (["--max-delete", "10,000", "to"], 2, "such as 10000"),
     (["--chmod=F9", "to"], 2, "not a mode"), (["--stats", "-h", "to"], 0, "files transferred: 1\n")])
 def test_what_people_type_gets_an_answer(copies, tmp_path, words, code, said):

@@ -228,6 +228,7 @@ auto ParsePastMoment(const std::string& text) { return cli::ParseMoment(text, 1'
 
 auto ParseRsyncLists(const std::string& text) {
   if (cli::PathFilter filter; filter.AddLines(text, false).ok()) filter.Excludes(text.substr(0, 100), text.size() % 2 == 0);
+  if (cli::PathFilter filter; filter.AddRule(text).ok()) filter.Protects(text.substr(text.size() / 2), true, text.size() % 2 == 0);
   if (cli::ModeRules modes; modes.Add(text, 022).ok() && modes.Apply(0644, text.size() % 2 == 0) > 07777) std::abort();
   return cli::PathList::Parse(text, '\n', false);
 }

@@ -163,7 +163,9 @@ TEST_F(ServiceSimulator, ClientsTakeTurnsAtMappingsStreamsAndLocks) {
 }
 
 TEST_F(ServiceSimulator, AServerReturnsAfterItsReplicasWereReplaced) {
-  EXPECT_GT(Run(Focus::kReturns, 20).marks["a returning server kept a replica"], 0u);
+  auto marks = Run(Focus::kReturns, 20).marks;
+  EXPECT_GT(marks["a returning server kept a replica"], 0u);
+  EXPECT_GT(marks["a replica gave a digest"], 0u);
 }
 
 TEST_F(ServiceSimulator, NoCallFailsWithoutFaults) { EXPECT_GT(Run(Focus::kCalm, 10).operations, 1'000u); }

@@ -76,6 +76,7 @@ const std::vector<ServiceCanary>& ServiceCanaries() {
       Canary("covered_ends_with_cover", ServiceRule::kCoveredEndsWithCover, Focus::kDataSets, 20),
       Canary("read_ahead_is_checked", ServiceRule::kReadAheadIsChecked, Focus::kTurns, 20),
       Canary("stale_is_not_readmitted", ServiceRule::kStaleIsNotReadmitted, Focus::kReturns, 20),
+      Canary("digests_name_version", ServiceRule::kDigestsNameVersion, Focus::kReturns, 40),
       Canary("holder_is_asked", ServiceRule::kHolderIsAsked, Focus::kTurns, 20),
       Canary("mapped_before_answer", ServiceRule::kMappedBeforeAnswer, Focus::kTurns, 20),
       Canary("outdated_pages_are_lost", ServiceRule::kOutdatedPagesAreLost, Focus::kTurns, 20),

@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "client/replicas/replicas.h"
+#include "common/wire/content_digest.h"
 #include "tests/sim/service/cold_seasons.h"
 
 namespace cairn::sim::service {
@@ -23,6 +25,37 @@ size_t DrillReplicasOn(ServerNode& server) {
   return std::ranges::count(server.disk().Report(), kReturnedBytes, &ModelStore::Info::length);
 }
 
+// One server forgets an overwrite, while the writer's layout still names it.
+void AskForDigestsAfterPowerCuts(Cluster& cluster, InodeId inode) {
+  for (uint8_t value = 3; value < 7; ++value) {
+    cluster.Do("it is overwritten", [&](const App& app) { return FillFile(app, inode, std::byte{value}); });
+    ServerNode& forgetful = *cluster.servers[cluster.world.Between(0, std::ssize(cluster.servers) - 1)];
+    client::Handle handle = client::Handle::kNone;
+    cluster.Do("it is opened", [&](const App& app) -> Status {
+      CAIRN_ASSIGN_OR_RETURN(handle, app.client.Open(app.caller, inode, {}));
+      return Status::Ok();
+    });
+    for (const auto& server : cluster.servers)
+      server.get() == &forgetful ? server->LosePower() : server->Crash();
+    forgetful.Boot();
+    cluster.RunFor(cluster.world.Between(500, 2'000));
+    cluster.Do("its digest is asked for", [&](const App& app) {
+      const wire::Digest wanted = wire::DigestOfRange(std::vector(kReturnedBytes, std::byte{value}));
+      wire::Digest digest{};
+      if (app.client.replicas()->Digests(handle, 0, {&digest, 1}).ok() && digest != wire::Digest{}) {
+        cluster.world.Mark("a replica gave a digest");
+        if (digest != wanted) cluster.world.Fail("a digest is not that of the file's content");
+      }
+      (void)app.client.Close(handle);  // nothing was written through it
+      return Status::Ok();
+    });
+    for (const auto& server : cluster.servers) {
+      if (server.get() != &forgetful) server->Boot();
+    }
+    cluster.RunFor(20'000);
+  }
+}
+
 }  // namespace
 
 void RunReturnDrill(Cluster& cluster, const Site& site) {
@@ -38,6 +71,7 @@ void RunReturnDrill(Cluster& cluster, const Site& site) {
       return FillFile(app, files[i], std::byte{1});
     });
   }
+  AskForDigestsAfterPowerCuts(cluster, files.back());
   cluster.AddServer().Boot();
   cluster.RunFor(15'000);
   ServerNode& away =
@@ -47,6 +81,13 @@ void RunReturnDrill(Cluster& cluster, const Site& site) {
   cluster.RunFor(world.Between(0, 20'000));
   for (size_t i = 0; i < files.size(); i += 2)
     cluster.Do("it is overwritten", [&](const App& app) { return FillFile(app, files[i], std::byte{2}); });
+  cluster.Do("the others get fuller", [&](const App& app) -> Status {
+    CAIRN_ASSIGN_OR_RETURN(const client::Created file,
+                           app.client.Create(app.caller, site.directory, "ballast", {}, {.write = true}));
+    const Status written = app.client.Write(file.handle, 0, std::vector(200'000, std::byte{9})).status();
+    const Status closed = app.client.Close(file.handle);
+    return written.ok() ? closed : written;
+  });
   cluster.RunFor(20'000);
   cluster.SetQuiet(false);
   if (cluster.Has(kCold)) BeginColdSeasons(cluster, cluster.options.hostile_ms);
