@@ -46,28 +46,27 @@ def measure(work: pathlib.Path, size: int) -> None:
         cairn.spawn("rsync", "--daemon", "--no-detach", "--address", systems.ADDRESS, "--config",
                     work / "rsyncd.conf", log="rsyncd.log")
         own = *wire.enter, cairn.binary, *cairn.identity
-        systems.run(cairn.binary, "volume", "create", "v", "--master", cairn.master)
         systems.run("dd", "if=/dev/urandom", f"of={image}", "bs=1M", f"count={size // MIB}")
-        systems.run(*own, "rsync", image, "cairn:/v/")
+        systems.run(*own, "rsync", image, "cairn:/")
         for copy in back, served / "image":
             systems.run("cp", "-p", image, copy)
-        systems.run(cairn.binary, "snapshot", "create", "/v", "before", "--master", cairn.master)
+        systems.run(cairn.binary, "snapshot", "create", "/", "before", "--master", cairn.master)
         before = stored()
         for block in random.sample(range(size // 4096), 100):
             write_at(image, block * 4096, os.urandom(4096))
         show("rsync to its daemon", size, *wire.enter, "rsync", "-a", image, f"rsync://{systems.ADDRESS}/m/")
-        show("cairn rsync, upload", size, *own, "rsync", image, "cairn:/v/")
+        show("cairn rsync, upload", size, *own, "rsync", image, "cairn:/")
         print(f"stored beside the snapshot: {(stored() - before) / before:.2%}")
-        show("cairn rsync, download", size, *own, "rsync", "cairn:/v/image", back)
+        show("cairn rsync, download", size, *own, "rsync", "cairn:/image", back)
         systems.run("cmp", image, back)
         os.truncate(back, size - MISSING_BYTES)
         back.rename(work / ".back.cairn-part")
-        show("resumed download", MISSING_BYTES, *own, "cp", "--resume", "cairn:/v/image", back)
-        part = cairn.mount_point / "v/.image.cairn-part"
-        (cairn.mount_point / "v/image").rename(part)
+        show("resumed download", MISSING_BYTES, *own, "cp", "--resume", "cairn:/image", back)
+        part = cairn.mount_point / ".image.cairn-part"
+        (cairn.mount_point / "image").rename(part)
         os.truncate(part, size - MISSING_BYTES)
-        show("resumed upload", MISSING_BYTES, *own, "cp", "--resume", image, "cairn:/v/image")
-        systems.run("cmp", back, cairn.mount_point / "v/image")
+        show("resumed upload", MISSING_BYTES, *own, "cp", "--resume", image, "cairn:/image")
+        systems.run("cmp", back, cairn.mount_point / "image")
     finally:
         if os.path.ismount(cairn.mount_point):
             cairn.unmount()
