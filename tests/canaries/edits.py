@@ -170,10 +170,10 @@ CANARIES = [
            "master_core_test", "CoreFilesTest.AFileThatIsOpenElsewhereBecomesAnOrphanUntilItsLastClose"),
     # Replication
     Canary("digest_is_no_crc", "chunkserver/store/reads.cc",
-           "unsigned size = 0;",
-           "const uint32_t crc = Crc32c(range);\n"
-           'if (Broken("digest_is_no_crc")) range = std::as_bytes(std::span(&crc, 1));\n'
-           "unsigned size = 0;",
+           "digests.push_back(view->extents.empty()",
+           "const uint32_t crc = Crc32c(data);\n"
+           'if (Broken("digest_is_no_crc")) digests.push_back(wire::DigestOfRange(std::as_bytes(std::span(&crc, 1))));\n'
+           "else digests.push_back(view->extents.empty()",
            "store_test", "StoreBasicTest.DigestsDifferWhereChecksumsCollide"),
     Canary("fsync_error_fails_disk", "chunkserver/store/segment_log.cc",
            '(void)options_.health->Fail(ErrnoStatus(error, "fdatasync of "',
@@ -325,7 +325,7 @@ CANARIES = [
            "if (!accepted) (void)", 'if (!accepted && !Broken("refused_claim_is_awaited")) (void)',
            "master_core_test", "LogTailTest.ARefusedWriteClaim*"),
     Canary("later_fragment_gives_way", "master/repair/replica_audit.cc",
-           "const bool in_the_way =", 'const bool in_the_way = !Broken("later_fragment_gives_way") &&',
+           ".in_the_way =", '.in_the_way = !Broken("later_fragment_gives_way") &&',
            "master_jobs_test", "RepairOrderTest.ALaterFragment*"),
     Canary("overtaken_hold_ends", "client/files/lease_lowering.cc",
            "if (item.still_open) holds_", 'if (item.still_open && !Broken("overtaken_hold_ends")) holds_',

@@ -45,7 +45,8 @@ GRPC_ROWS = {
 GRPC_NEEDS = {row: level for level, rows in GRPC_ROWS.items() for row in rows.split()}
 # Level, route and body. The changes name what does not exist, so that they fail after they are admitted.
 HTTP_ROWS = [
-    *((OUTSIDER, route, None) for route in ("status", "masters", "history", "session", "parse?size=1K")),
+    *((OUTSIDER, route, None)
+      for route in ("status", "masters", "history", "capacity", "session", "parse?size=1K")),
     *((VIEW, route, None) for route in ("sessions", "locks", "rebalance", "events", "chunk?chunk=9", "trash",
                                         "browse?path=/&max=9", "server-chunks?server=1", "volumes", "quotas",
                                         "snapshots?volume=0", "activity", "rollbacks",
