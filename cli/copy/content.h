@@ -18,7 +18,8 @@ struct Meters {
 
   // `covered_bytes` of the file are dealt with, for which `moved_bytes` had to be sent.
   void Advance(uint64_t covered_bytes, uint64_t moved_bytes) const {
-    if (progress != nullptr) progress->AddBytes(covered_bytes);
+    if (progress != nullptr)
+      moved_bytes == 0 ? progress->AddSkipped(covered_bytes) : progress->AddBytes(covered_bytes);
     if (throttle != nullptr && moved_bytes != 0) throttle->Wait(moved_bytes);
   }
 };

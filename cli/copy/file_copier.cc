@@ -91,13 +91,17 @@ Result<CopyOutcome> FileCopier::Copy(const CopyTask& task, Reader* stream) {
   return CopyOutcome::kUnverifiable;
 }
 
+// If the source has a file of the part's name, that name is not free.
+bool FileCopier::MayHavePart(const CopyTask& task, const client::Attributes& source) {
+  return source.size >= kLeastReusedBytes &&
+         from_.Stat(PartName(task.source), false).code() == StatusCode::kNotFound;
+}
+
 Status FileCopier::Replace(const CopyTask& task, const Replacement& how) {
   CAIRN_ASSIGN_OR_RETURN(const auto reader, OpenSource(task));
   CAIRN_ASSIGN_OR_RETURN(client::Attributes attr, reader->Stat());
   how.adjust(attr);
-  // If the source has a file of the part's name, that name is not free.
-  const bool resumable = options_.partial && attr.size >= kLeastReusedBytes &&
-                         from_.Stat(PartName(task.source), false).code() == StatusCode::kNotFound;
+  const bool resumable = options_.partial && MayHavePart(task, attr);
   const bool similar = !options_.whole_file && how.old_bytes >= kLeastReusedBytes;
   return WriteNew({.path = task.source,
                    .reader = *reader,
@@ -118,6 +122,11 @@ Result<bool> FileCopier::WriteInPlace(const CopyTask& task, const Replacement& h
   const auto writer = exists ? to_.OpenForWriting(path, /*follow=*/false) : to_.Create(path, 0600);
   if (IsRefusal(writer.status())) return false;
   CAIRN_RETURN_IF_ERROR(writer.status());
+  // The part of an earlier run may take up the room that this one needs.
+  if (MayHavePart(task, attr) && to_.Stat(PartName(path), false).ok()) {
+    StagedFile part(to_, reporter_);
+    if (part.Resume(path, 0600, attr.uid).ok()) part.Discard();
+  }
   CAIRN_RETURN_IF_ERROR(how.before());
   Status unread;
   const bool patches = exists && !options_.whole_file;

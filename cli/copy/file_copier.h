@@ -71,6 +71,7 @@ class FileCopier {
   };
 
   Result<std::unique_ptr<Reader>> OpenSource(const CopyTask& task);
+  bool MayHavePart(const CopyTask& task, const client::Attributes& source);
   Result<bool> AlreadyEqual(const Source& source, const std::string& path, const Info& present);
   Status Rehearse(const std::string& path, Destination::Action action);
   Result<CopyOutcome> Transfer(const Source& source, const std::string& path, const Destination& destination);

@@ -34,8 +34,7 @@ void Progress::Loop() {
   if (quiet_) return;
   std::unique_lock lock(mu_);
   while (!wake_.wait_for(lock, std::chrono::milliseconds(interval_ms_), [this] { return stop_; })) {
-    samples_.emplace_back(Seconds(), bytes_);
-    while (samples_.size() > 2 && samples_[1].first < samples_.back().first - 10) samples_.pop_front();
+    TakeSample();
     if (terminal_ && Seconds() < 1.0) continue;
     if (terminal_) out_ << EraseLine;
     out_ << Line(false) << (terminal_ ? "" : "\n") << std::flush;
@@ -61,10 +60,19 @@ void Progress::Finish() {
   if (printed_) out_ << Line(true) << "\n" << std::flush;
 }
 
-// A kept part is passed much faster than the rest is sent, so the average would not tell the time left.
+// A kept part or a hole is passed much faster than the rest is sent, so the rate is that of the last ten seconds, or of the time
+// since the skipping has ended.
+void Progress::TakeSample() {
+  const Sample now{Seconds(), bytes_, skipped_bytes_};
+  samples_.push_back(now);
+  while (samples_.size() > 2 && samples_[1].seconds < now.seconds - 10) samples_.pop_front();
+  const auto sending = std::ranges::find(samples_, now.skipped_bytes, &Sample::skipped_bytes);
+  if (sending->seconds <= now.seconds - 1 && sending->bytes < now.bytes) samples_.erase(samples_.begin(), sending);
+}
+
 double Progress::RecentRate() const {
-  return static_cast<double>(samples_.back().second - samples_.front().second) /
-         std::max(samples_.back().first - samples_.front().first, 0.001);
+  return static_cast<double>(samples_.back().bytes - samples_.front().bytes) /
+         std::max(samples_.back().seconds - samples_.front().seconds, 0.001);
 }
 
 std::string Progress::Line(bool last) const {

@@ -34,10 +34,15 @@ class Progress {
   void ExpectedIsComplete() { complete_ = true; }  // from now on a time left can be told
   void ExpectedIsUnknown() { unknown_ = true; }
   void AddBytes(uint64_t bytes) { bytes_ += bytes; }
+  // Bytes that did not have to be sent, such as holes.
+  void AddSkipped(uint64_t bytes) {
+    skipped_bytes_ += bytes;
+    bytes_ += bytes;
+  }
   // Bytes that the destination had already.
   void AddMatched(uint64_t bytes) {
     matched_bytes_ += bytes;
-    bytes_ += bytes;
+    AddSkipped(bytes);
   }
   uint64_t matched_bytes() const { return matched_bytes_; }
   void AddFile() { ++files_; }
@@ -47,7 +52,14 @@ class Progress {
   double Seconds() const;
 
  private:
+  struct Sample {
+    double seconds = 0;
+    uint64_t bytes = 0;
+    uint64_t skipped_bytes = 0;
+  };
+
   void Loop();
+  void TakeSample();
   std::string Line(bool last) const;
   double RecentRate() const;
 
@@ -56,8 +68,8 @@ class Progress {
   const int64_t interval_ms_;
   const std::string what_;
   const int64_t start_ns_;
-  std::atomic<uint64_t> expected_files_{0}, expected_bytes_{0}, files_{0}, bytes_{0}, matched_bytes_{0};
-  std::deque<std::pair<double, uint64_t>> samples_{{0, 0}};  // of the loop: seconds, bytes
+  std::atomic<uint64_t> expected_files_{0}, expected_bytes_{0}, files_{0}, bytes_{0}, matched_bytes_{0}, skipped_bytes_{0};
+  std::deque<Sample> samples_{Sample{}};  // of the loop
   std::atomic<bool> complete_{false}, unknown_{false};
   bool printed_ = false;  // by the loop, read after it ended
   std::mutex mu_;

@@ -1,5 +1,6 @@
 #include "cli/rsync/backups.h"
 
+#include <filesystem>
 #include <utility>
 
 #include "cli/copy/content.h"
@@ -33,6 +34,20 @@ bool Backups::Protects(const std::string& path, const Info& present) {
   if (options_.directory.empty()) return path.ends_with(options_.suffix);
   const MutexLock lock(mu_);
   return own_.contains(KeyOf(present));
+}
+
+Status Backups::CheckNotTaken(const std::string& path, const std::optional<Info>& present) {
+  if (options_.directory.empty()) return Status::Ok();
+  bool taken = std::filesystem::path(path + "/").lexically_normal() ==
+               std::filesystem::path(directory_).lexically_normal();
+  if (!taken && present && Protects(path, *present)) {
+    const Result<Info> own = tree_.Stat(directory_, true);
+    if (own.code() != StatusCode::kNotFound) CAIRN_RETURN_IF_ERROR(own.status());
+    taken = own.ok() && SameFile(*own, *present);
+  }
+  if (!taken) return Status::Ok();
+  return {StatusCode::kInvalidArgument,
+          tree_.Name(path) + ": is the --backup-dir, and also in the source; exclude it, or choose another"};
 }
 
 Status Backups::MakeDirectoryLike(const std::string& original, const std::string& made) {

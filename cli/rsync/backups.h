@@ -4,6 +4,7 @@
 // Thread-safety: any thread.
 #pragma once
 
+#include <optional>
 #include <set>
 #include <string>
 
@@ -32,6 +33,8 @@ class Backups {
 
   // Whether --delete must leave this entry alone: it is a backup, or leads to the directory of backups.
   bool Protects(const std::string& path, const Info& present) CAIRN_EXCLUDES(mu_);
+  // Fails for the directory of backups: a copy onto it would replace or delete them.
+  Status CheckNotTaken(const std::string& path, const std::optional<Info>& present) CAIRN_EXCLUDES(mu_);
 
  private:
   // The name of its backup, whose directories it makes.

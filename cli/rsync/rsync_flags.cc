@@ -50,8 +50,8 @@ Result<std::string> ReadRsyncList(const std::string& path, bool raw) {
 
 // rsync also takes "1G-1" and "1G+1".
 Result<uint64_t> ParseRsyncSize(std::string_view text, std::string_view flag) {
-  const bool less = text.ends_with("-1");
-  const bool more = text.ends_with("+1");
+  const bool less = text.size() > 2 && text.ends_with("-1");
+  const bool more = text.size() > 2 && text.ends_with("+1");
   text.remove_suffix(less || more ? 2 : 0);
   CAIRN_ASSIGN_OR_RETURN(const uint64_t bytes,
                          ParseSize(text, {.name = flag, .minimum = less ? 1U : 0U, .maximum = INT64_MAX}));
@@ -61,6 +61,8 @@ Result<uint64_t> ParseRsyncSize(std::string_view text, std::string_view flag) {
 Status CompleteBackup(RsyncArguments& arguments) {
   if (!arguments.backup && !arguments.backup_directory) return Status::Ok();
   const std::string directory = arguments.backup_directory.value_or("");
+  if (arguments.backup_directory && directory.empty())
+    return {StatusCode::kInvalidArgument, "--backup-dir is empty; give a directory"};
   const std::string suffix = arguments.suffix.value_or(directory.empty() ? "~" : "");
   if (suffix.find('/') != std::string::npos)
     return {StatusCode::kInvalidArgument, "--suffix cannot have a slash; --backup-dir takes a directory"};

@@ -143,9 +143,10 @@ void TreeUpdater::Fill(TreeWalk::Directory& walked, const RsyncItem& directory, 
 
 void TreeUpdater::Add(TreeWalk::Directory& walked, RsyncItem item, bool unknown, const Prunes& prunes) {
   const auto find = [this, unknown](RsyncItem& child) -> Status {
-    if (!unknown) return Status::Ok();
-    CAIRN_ASSIGN_OR_RETURN(child.present, run_.Find(child.destination));
-    return Status::Ok();
+    if (unknown) {
+      CAIRN_ASSIGN_OR_RETURN(child.present, run_.Find(child.destination));
+    }
+    return run_.backups ? run_.backups->CheckNotTaken(child.destination, child.present) : Status::Ok();
   };
   if (item.is_directory()) {
     return walked.Descend([this, find, item = std::move(item)](TreeWalk::Directory& below) mutable {

@@ -210,6 +210,27 @@ def test_in_place_keeps_the_file_and_its_other_names(pair):
     assert pair.copy.with_name("image~").read_bytes() == old
 
 
+def test_in_place_removes_the_part_that_fills_the_quota(site, pair):
+    pair.source.write_bytes(os.urandom(8 * MIB))
+    pair.carried("rsync")
+    site.cairn("quota", "set", f"/v/{pair.name}", "--bytes=12MiB")
+    write_at(pair.source, 8 * MIB, os.urandom(MIB))
+    pair.carried("rsync", "--partial", code=1)
+    assert pair.part.exists()
+    pair.carried("rsync", "--inplace")
+    assert pair.equal() and not pair.part.exists()
+
+
+@pytest.mark.parametrize("start", ["kept", "hole"])
+def test_the_time_left_is_that_of_what_must_be_sent(pair, start):
+    if start == "kept":
+        pair.source.write_bytes(kept := os.urandom(60 * MIB))
+        pair.part.write_bytes(kept)
+    write_at(pair.source, 60 * MIB, os.urandom(6 * MIB))
+    shown = attempt(*pair.command("rsync", "-P", "--bwlimit=1M")).stderr
+    assert re.search(r"%, 0:0[2-9] left", shown) and pair.equal(), shown
+
+
 def test_a_part_that_is_not_usable_is_no_error(pair):
     pair.source.write_bytes(os.urandom(2 * MIB))
     pair.part.write_text("another user's")

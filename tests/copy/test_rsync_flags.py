@@ -216,6 +216,26 @@ def test_backups_inside_the_destination_outlive_deletes(copies):
     assert (copies.mounted / "private/file").exists()
 
 
+@pytest.mark.parametrize("intruder", ["attic/other", "attic"])
+@pytest.mark.parametrize("directory", ["attic", "./attic/"])
+def test_a_source_does_not_land_on_the_backups(copies, intruder, directory):
+    copies.make("file")
+    copies.rsync()
+    (copies.source / "file").write_text("the second version")
+    copies.rsync(f"--backup-dir={directory}")
+    copies.make(intruder)
+    for _ in range(2):
+        assert "is the --backup-dir" in copies.rsync("--delete", f"--backup-dir={directory}", code=1).stderr
+    assert set(described(copies.mounted / "attic")) == {"file"}
+    copies.rsync("--delete", f"--backup-dir={directory}", "--exclude=/attic")
+    assert (copies.mounted / "attic/file").read_text() == "file"
+
+
+def test_an_empty_backup_directory_is_refused(copies):
+    copies.make("file")
+    assert "--backup-dir is empty" in copies.rsync("--backup-dir", "", code=1).stderr
+
+
 def test_a_backup_reaches_another_volume(site, copies):
     site.cairn("volume", "create", "attic")
     copies.make("file")
