@@ -42,7 +42,8 @@ cairn_library(cairn_cli
           admin/rebalance_commands.cc admin/security_commands.cc admin/server_commands.cc admin/target.cc
           admin/rolled_back_files.cc admin/trash_commands.cc admin/verify_masters.cc admin/volume_commands.cc core/app.cc core/command_names.cc
           core/command_groups.cc core/empty_selectors.cc feed/change_search.cc
-          doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc doctor/unit_checks.cc
+          alarm/alarm_command.cc alarm/alarm_policy.cc
+          doctor/disk_checks.cc doctor/doctor_command.cc doctor/machine_checks.cc doctor/single_failures.cc doctor/unit_checks.cc
           feed/feed_commands.cc feed/watch_command.cc local/commands.cc mirror/mirror_commands.cc mirror/mirror_loop.cc
           mirror/mirror_pair.cc snapshots/clone_command.cc snapshots/diff_command.cc snapshots/list_command.cc
           snapshots/receive_target.cc snapshots/restore_command.cc snapshots/schedule_command.cc

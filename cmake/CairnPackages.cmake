@@ -35,12 +35,15 @@ install(DIRECTORY ${CMAKE_BINARY_DIR}/pages/html DESTINATION ${CMAKE_INSTALL_DAT
 
 set(units ${CMAKE_SOURCE_DIR}/scripts/systemd)
 install(FILES ${units}/cairn-master.service ${units}/cairn-chunkserver.service ${units}/cairn-etcd.service DESTINATION lib/systemd/system COMPONENT server)
-install(FILES ${units}/cairn-mirror@.service ${units}/cairn-sync.service ${units}/cairn-sync.timer ${units}/cairn-sync-master.timer
+install(PROGRAMS ${units}/order-generator DESTINATION lib/systemd/system-generators COMPONENT server RENAME cairn-order)
+install(FILES ${units}/cairn-alarm.service ${units}/cairn-mirror@.service ${units}/cairn-sync.service ${units}/cairn-sync.timer ${units}/cairn-sync-master.timer
         DESTINATION lib/systemd/system COMPONENT common)
 install(PROGRAMS ${units}/prepare-server DESTINATION ${CMAKE_INSTALL_DATADIR}/cairn COMPONENT server)
-install(FILES ${units}/master.conf ${units}/chunkserver.conf ${units}/etcd.conf DESTINATION /etc/cairn COMPONENT server)
+# `cairn machine` edits the files in /etc/cairn, so dpkg would ask about them at each upgrade. postinst copies these instead.
+set(examples ${CMAKE_INSTALL_DATADIR}/cairn/config)
+install(FILES ${units}/master.conf ${units}/chunkserver.conf ${units}/etcd.conf DESTINATION ${examples} COMPONENT server)
 install(FILES ${units}/cairn-s3.service DESTINATION lib/systemd/system COMPONENT s3)
-install(FILES ${units}/s3.conf DESTINATION /etc/cairn COMPONENT s3)
+install(FILES ${units}/s3.conf DESTINATION ${examples} COMPONENT s3)
 install(FILES ${units}/mnt-cairn.mount DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-client/examples COMPONENT client)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/scripts/monitoring/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-server/examples COMPONENT server)
 install(PROGRAMS ${CMAKE_SOURCE_DIR}/scripts/mount.fuse.cairn ${CMAKE_SOURCE_DIR}/scripts/umount.fuse.cairn DESTINATION /sbin COMPONENT client)
@@ -80,11 +83,11 @@ set(CPACK_DEBIAN_SERVER_PACKAGE_DEPENDS "adduser, cairn-common (= ${PROJECT_VERS
 set(CPACK_DEBIAN_SERVER_PACKAGE_SUGGESTS "etcd-server, etcd-client")
 set(CPACK_DEBIAN_CLIENT_PACKAGE_DEPENDS "fuse3, cairn-common (= ${PROJECT_VERSION})")
 set(CPACK_DEBIAN_COMMON_PACKAGE_CONTROL_EXTRA "${units}/debian/common/postinst;${units}/debian/common/prerm;${units}/debian/postrm")
-set(CPACK_DEBIAN_SERVER_PACKAGE_CONTROL_EXTRA "${units}/debian/postinst;${units}/debian/prerm;${units}/debian/postrm;${units}/debian/conffiles")
+set(CPACK_DEBIAN_SERVER_PACKAGE_CONTROL_EXTRA "${units}/debian/postinst;${units}/debian/prerm;${units}/debian/postrm")
 set(CPACK_DEBIAN_S3_PACKAGE_NAME cairn-s3)
 set(CPACK_COMPONENT_S3_DESCRIPTION "Cairn distributed file system: S3 gateway")
 set(CPACK_DEBIAN_S3_PACKAGE_DEPENDS "adduser, cairn-common (= ${PROJECT_VERSION})")
-set(CPACK_DEBIAN_S3_PACKAGE_CONTROL_EXTRA "${units}/debian/s3/postinst;${units}/debian/s3/prerm;${units}/debian/postrm;${units}/debian/s3/conffiles")
+set(CPACK_DEBIAN_S3_PACKAGE_CONTROL_EXTRA "${units}/debian/s3/postinst;${units}/debian/s3/prerm;${units}/debian/postrm")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CairnLibraryPackages)
 foreach(component ${CPACK_COMPONENTS_ALL})

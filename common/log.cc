@@ -1,12 +1,16 @@
 #include "common/log.h"
 
 #include <fcntl.h>
+#include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/ringbuffer_sink.h>
 #include <spdlog/sinks/rotating_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <atomic>
+#include <cstdlib>
 #include <fstream>
 #include <memory>
 #include <mutex>
@@ -42,6 +46,26 @@ spdlog::level::level_enum ToSpdlog(LogLevel level) {
   return spdlog::level::err;
 }
 
+// A child inherits the variable even if its standard error was redirected.
+bool ErrorsGoToJournal() {
+  const char* stream = std::getenv("JOURNAL_STREAM");
+  struct stat own {};
+  return stream != nullptr && fstat(STDERR_FILENO, &own) == 0 && std::to_string(own.st_dev) + ":" + std::to_string(own.st_ino) == stream;
+}
+
+// As sd-daemon(3) describes it.
+class JournalPriority final : public spdlog::custom_flag_formatter {
+ public:
+  void format(const spdlog::details::log_msg& message, const std::tm&, spdlog::memory_buf_t& out) override {
+    const std::string_view prefix = message.level == spdlog::level::err    ? "<3>"
+                                    : message.level == spdlog::level::warn ? "<4>"
+                                    : message.level == spdlog::level::info ? "<6>"
+                                                                           : "<7>";
+    out.append(prefix.data(), prefix.data() + prefix.size());
+  }
+  std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<JournalPriority>(); }
+};
+
 }  // namespace
 
 bool SetLogLevel(std::string_view name) {
@@ -75,7 +99,13 @@ Status SetUpLogging(const LogOptions& options) {
     auto logger = std::make_shared<spdlog::logger>(EscapeLine(options.program), sink);
     logger->sinks().push_back(std::make_shared<spdlog::sinks::ringbuffer_sink_mt>(kRecentLines));
     logger->set_level(spdlog::level::debug);  // filtered by g_level before formatting
-    logger->set_pattern("%Y-%m-%dT%H:%M:%S.%e%z %n[%P] %l: %v");
+    const std::string pattern = "%Y-%m-%dT%H:%M:%S.%e%z %n[%P] %l: %v";
+    logger->set_pattern(pattern);
+    if (options.file.empty() && ErrorsGoToJournal()) {
+      auto formatter = std::make_unique<spdlog::pattern_formatter>();
+      formatter->add_flag<JournalPriority>('*').set_pattern("%*" + pattern);
+      sink->set_formatter(std::move(formatter));
+    }
     // Debug lines too, if there are any: whoever turned them on is looking at the file now.
     logger->flush_on(spdlog::level::debug);
     Logger() = std::move(logger);

@@ -39,7 +39,8 @@ def measure(work: pathlib.Path, size: int) -> None:
 
     def stored() -> int:
         time.sleep(4)
-        return sum(int(disk["used_bytes"]) for each in cairn.ask("status")["servers"] for disk in each["disks"])
+        servers = cairn.ask("status")["servers"]
+        return sum(int(disk["used_bytes"]) for each in servers for disk in each["disks"])
 
     try:
         cairn.start()

@@ -261,6 +261,12 @@ Result<proto::StatusResponse> AdminClient::ClusterStatus(int64_t timeout_ms) {
                                                                   timeout_ms);
 }
 
+Status AdminClient::ExchangeLargePackets() {
+  proto::StatusRequest request;
+  request.mutable_padding()->resize(64 << 10);
+  return impl_->Call<proto::StatusRequest, proto::StatusResponse>(&proto::AdminService::Stub::Status, request, 4'000, {.wait_ms = 0}).status();
+}
+
 Result<proto::StatusResponse> AdminClient::ClusterHealth() {
   auto status = impl_->Call(&proto::AdminService::Stub::Status, {}, kReportTimeoutMs, {.wait_ms = kReportLeaderWaitMs});
   if (status.ok()) AddStrayMasters(impl_->addresses, *status);

@@ -32,6 +32,8 @@ class AdminClient {
   // Changes are then repeated too, so they must be idempotent.
   void BePatient();
 
+  // 64 KiB each way, with the leader.
+  Status ExchangeLargePackets();
   // kUnavailable: nobody answers there; kTimeout: no answer within timeout_ms. Errors that the master puts
   // into the response's own status are returned as errors too.
   Result<proto::StatusResponse> ClusterStatus(int64_t timeout_ms = 5'000);

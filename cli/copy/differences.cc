@@ -147,7 +147,7 @@ Status CopyDifferences(Reader& source, Reader& copy, Writer& writer, Meters mete
   for (RangeRuns runs(source, copy, kept, meters.throttle, unread); !runs.done();) {
     CAIRN_ASSIGN_OR_RETURN(const RangeRuns::Run run, runs.Next());
     const uint64_t length = run.end - run.begin;
-    const Status punched = run.zeros ? writer.PunchHole(run.begin, length) : Status::Ok();
+    Status punched = run.zeros ? writer.PunchHole(run.begin, length) : Status::Ok();
     if (!punched.ok() && !IsRefusal(punched)) return punched;
     if (run.equal || (run.zeros && punched.ok())) {
       if (meters.progress != nullptr) meters.progress->AddMatched(length);

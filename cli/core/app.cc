@@ -118,6 +118,7 @@ int RunCommandLine(Context& context, int argc, const char* const* argv) {
   RegisterFeedCommands(app, context);
   RegisterWatchCommand(app, context);
   RegisterDoctorCommand(app, context);
+  RegisterAlarmCommand(app, context);
   RegisterBenchCommand(app, context);
   RegisterAdminCommands(app, context);
   RegisterJoinCommands(app, context);

@@ -17,7 +17,7 @@ constexpr std::pair<const char*, const char*> kCommandsByTask[] = {
     {"Snapshots, mirrors and trash", "snapshot mirror trash undelete"},
     {"Transactions, records and changes", "transaction swap version-of record feed watch"},
     {"Volumes and policies", "volume policy quota"},
-    {"Health and load", "status doctor events top bench console"},
+    {"Health and load", "status doctor alarm events top bench console"},
     {"Servers and settings", "machine server disk rebalance whatif master config feature-level"},
     {"Access", "join token identity security s3"},
     {"Troubleshooting and recovery",

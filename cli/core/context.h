@@ -58,6 +58,7 @@ void RegisterSnapshotCommands(CLI::App& app, Context& context);
 void RegisterRsyncCommand(CLI::App& app, Context& context);
 void RegisterCloneCommand(CLI::App& app, Context& context);
 void RegisterDoctorCommand(CLI::App& app, Context& context);
+void RegisterAlarmCommand(CLI::App& app, Context& context);
 void RegisterBenchCommand(CLI::App& app, Context& context);
 void RegisterMountProfile(CLI::App& mount, Context& context);
 void RegisterRecordCommands(CLI::App& app, Context& context);

@@ -26,6 +26,11 @@ void CheckMounts(DoctorResults& results);
 // Whether the units that this machine is set up for are enabled and run. Adds nothing without systemd.
 void CheckUnits(DoctorResults& results);
 
+// Adds only warnings, of the disks of a server that systemd runs on a machine of its own.
+void CheckDisks(DoctorResults& results);
+// The values of a key in a file of /etc/cairn.
+std::vector<std::string> PackagedSetting(const std::string& file, const std::string& key);
+
 // Resolves the configured masters, and the masters and chunkservers of `status`, and connects to every
 // address.
 void CheckNamesAndPorts(const std::vector<std::string>& masters, const proto::StatusResponse& status,

@@ -77,6 +77,13 @@ Status CheckClusterFromHere(const Context& context, DoctorResults& results) {
   if (status->cluster_id().empty() || status->policies().empty()) return Status::Ok();  // no master leads
   results.push_back(CheckOwnCertificate(context, masters, *status));
   results.push_back(CheckVersions(*status));
+  if (const Status exchanged = admin.ExchangeLargePackets();
+      ExitCodeOf(exchanged) == kExitUnavailable && admin.ClusterStatus().ok()) {
+    results.push_back(
+        {"packets", CheckState::kCritical,
+         "the leader answers small requests, but none of 64 KiB; give all interfaces and switch ports "
+         "on the way the same MTU"});
+  }
   if (context.err_is_terminal) *context.err << "Checking what each failure would cost ...\n";
   CheckSingleFailures(*status, admin, results);
   return Status::Ok();
@@ -87,6 +94,7 @@ void RunDoctor(Context& context) {
   CheckKernelAndFuse(results);
   CheckMounts(results);
   CheckUnits(results);
+  CheckDisks(results);
   if (const Status checked = CheckClusterFromHere(context, results); !checked.ok())
     results.push_back({"cluster", CheckState::kCritical, checked.message()});
   constexpr std::array kStates{"ok", "warning", "critical"};

@@ -33,15 +33,6 @@ std::vector<std::string> PathsLike(const std::string& pattern) {
   return paths;
 }
 
-std::vector<std::string> PackagedSetting(const std::string& file, const std::string& key) {
-  const auto text = ReadTextFile("/etc/cairn/" + file);
-  std::vector<std::string> items;
-  for (const ConfigEntry& entry : ParseConfig(text.ok() ? *text : "")) {
-    if (entry.name == key) items.insert(items.end(), entry.items.begin(), entry.items.end());
-  }
-  return items;
-}
-
 // The packaged configuration works unchanged, so the traces of an earlier run count too.
 NeededUnits UnitsNeededByHand() {
   // By its mount record, since the disk itself may hang.
@@ -104,6 +95,15 @@ std::string ProblemOfUnit(const std::string& unit, bool enabled, const std::stri
 }
 
 }  // namespace
+
+std::vector<std::string> PackagedSetting(const std::string& file, const std::string& key) {
+  const auto text = ReadTextFile("/etc/cairn/" + file);
+  std::vector<std::string> items;
+  for (const ConfigEntry& entry : ParseConfig(text.ok() ? *text : "")) {
+    if (entry.name == key) items.insert(items.end(), entry.items.begin(), entry.items.end());
+  }
+  return items;
+}
 
 void CheckUnits(DoctorResults& results) {
   if (access("/run/systemd/system", F_OK) != 0) return;

@@ -68,6 +68,27 @@ Result<EtcdPeer> HealthyEtcdPeer(const EtcdMembership& members, uint64_t except)
   return Status(StatusCode::kUnavailable, "no other etcd member answers");
 }
 
+using MinorVersion = std::pair<int, int>;
+
+MinorVersion MinorVersionOf(const std::string& text) {
+  MinorVersion version;
+  char dot = 0;
+  std::istringstream(text) >> version.first >> dot >> version.second;
+  return version;
+}
+
+Status RequireEtcdVersion(const std::string& program, MinorVersion least, const std::string& who_needs) {
+  CAIRN_ASSIGN_OR_RETURN(const std::string output,
+                         RunEtcdProgram(program, {program == "etcd" ? "--version" : "version"}));
+  const std::string label = program + " version: ";
+  const size_t at = AsciiLower(output).find(label);
+  if (at != std::string::npos && MinorVersionOf(output.substr(at + label.size())) >= least)
+    return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          fmt::format("{} {} {}.{} or later, but it says {}: install a newer one", who_needs, program,
+                      least.first, least.second, QuoteInput(output.substr(0, output.find('\n'))))};
+}
+
 Status PeerUrlTaken(const EtcdPeer& other) {
   return {StatusCode::kAlreadyExists, fmt::format("etcd's member {} still has the address {}; move it first",
                                                   other.name, other.peer_url)};
@@ -111,18 +132,13 @@ Result<std::string> FindEtcdProgram(const std::string& program) {
 }
 
 Status CheckEtcdVersion(const std::string& program) {
-  CAIRN_ASSIGN_OR_RETURN(const std::string output,
-                         RunEtcdProgram(program, {program == "etcd" ? "--version" : "version"}));
-  const std::string label = program + " version: ";
-  const size_t at = AsciiLower(output).find(label);
-  std::pair<int, int> version;
-  char dot = 0;
-  if (at != std::string::npos)
-    std::istringstream(output.substr(at + label.size())) >> version.first >> dot >> version.second;
-  if (version >= std::pair(3, 4)) return Status::Ok();
-  return {StatusCode::kFailedPrecondition,
-          fmt::format("several masters need {} 3.4 or later, but it says {}: install a newer one", program,
-                      QuoteInput(output.substr(0, output.find('\n'))))};
+  return RequireEtcdVersion(program, {3, 4}, "several masters need");
+}
+
+Status CheckEtcdCanJoin(const std::vector<std::string>& member_versions) {
+  if (member_versions.empty()) return Status::Ok();
+  const auto lowest = std::ranges::min_element(member_versions, {}, MinorVersionOf);
+  return RequireEtcdVersion("etcd", MinorVersionOf(*lowest), "the other masters' version requires");
 }
 
 Result<std::string> Etcdctl::Run(const std::string& url, std::vector<std::string> arguments) const {

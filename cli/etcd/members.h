@@ -30,6 +30,8 @@ Result<EtcdMembership> ParseEtcdMembers(const std::string& output);
 // `program` is "etcd" or "etcdctl". An error says how to install it.
 Result<std::string> FindEtcdProgram(const std::string& program);
 Status CheckEtcdVersion(const std::string& program);
+// etcd takes no member whose minor version is below the lowest of its members'.
+Status CheckEtcdCanJoin(const std::vector<std::string>& member_versions);
 
 class Etcdctl {
  public:

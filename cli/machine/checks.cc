@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <CLI/TypeTools.hpp>
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
@@ -26,6 +27,12 @@
 
 namespace cairn::cli {
 namespace {
+
+// As the daemons read a flag's value.
+bool MeansTrue(const std::string& value) {
+  bool flag = false;
+  return CLI::detail::lexical_cast(value, flag) && flag;
+}
 
 // As for a handover between masters.
 constexpr int64_t kMaxMachineSkewSeconds = 60;
@@ -165,7 +172,8 @@ Status MachineChecks::OfDaemonConfig(const std::string& file, uint16_t port, boo
   if (master && !changes_.state().roles().master()) {
     for (const auto& [key, wanted] : fixed) {
       const std::string present = value(key.c_str(), wanted);
-      if (present == wanted || WasWrittenBySetUp(changes_.state(), file + " " + key, present) ||
+      if (present == wanted || (key == "secure" && MeansTrue(present)) ||
+          WasWrittenBySetUp(changes_.state(), file + " " + key, present) ||
           (plan_.init && key == "cluster-key-file"))
         continue;
       Refuse(fmt::format("{}{} sets {} to {}, as for another installation; remove that line",
@@ -342,6 +350,8 @@ void MachineChecks::OfCluster(const proto::MachineView& view) {
   if (!plan_.roles.master() || plan_.init ||
       (changes_.state().roles().master() && !changes_.Pending(kEnrolMark)))
     return;
+  if (CheckEtcdPrograms().ok())
+    Note(CheckEtcdCanJoin({view.etcd_versions().begin(), view.etcd_versions().end()}));
   for (const proto::MachineRecord& other : view.masters()) {
     if (other.id() == view.self().id() || other.state() != proto::MachineRecord::MEMBER) continue;
     Note(CheckPeerAddress(other.host()));

@@ -1,8 +1,11 @@
 #include "cli/machine/network.h"
 
+#include <arpa/inet.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <ifaddrs.h>
 #include <net/if.h>
+#include <netinet/in.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -46,6 +49,20 @@ Result<std::vector<InterfaceAddress>> ReachableOwnAddresses() {
   return found;
 }
 
+// A privacy address, which the kernel drops within days and at every boot.
+bool IsTemporary(const InterfaceAddress& own) {
+  constexpr unsigned long kTemporaryFlag = 1;  // IFA_F_TEMPORARY
+  in6_addr bytes{};
+  if (own.family != AF_INET6 || inet_pton(AF_INET6, own.host.c_str(), &bytes) != 1) return false;
+  const std::string digits = fmt::format("{:02x}", fmt::join(bytes.s6_addr, ""));
+  std::ifstream table("/proc/net/if_inet6");
+  for (std::string address, skipped, flags;
+       table >> address >> skipped >> skipped >> skipped >> flags >> skipped;) {
+    if (address == digits) return (std::stoul(flags, nullptr, 16) & kTemporaryFlag) != 0;
+  }
+  return false;
+}
+
 // The kernel lists the routes to one destination best first.
 std::string DefaultRouteInterface(int family) {
   std::ifstream table(family == AF_INET ? "/proc/net/route" : "/proc/net/ipv6_route");
@@ -66,6 +83,9 @@ Result<std::string> SourceAddressTowards(const std::string& master) {
   CAIRN_ASSIGN_OR_RETURN(const auto addresses, net::Resolve(where));
   for (const net::SocketAddress& address : addresses) {
     const net::Socket probe(socket(address.family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    constexpr int kPreferPublic = 2;  // IPV6_PREFER_SRC_PUBLIC, which only the kernel's headers have
+    if (probe && address.family() == AF_INET6)
+      setsockopt(probe.fd(), IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &kPreferPublic, sizeof(kPreferPublic));
     if (!probe || connect(probe.fd(), address.get(), address.length) != 0) continue;
     CAIRN_ASSIGN_OR_RETURN(const net::SocketAddress own, net::LocalAddress(probe));
     return net::HostOf(own.ToString());
@@ -106,7 +126,8 @@ Result<std::string> ChooseOwnAddress(const std::vector<std::string>& masters) {
   for (const std::string& master : masters) {
     if (auto own = SourceAddressTowards(master); own.ok() && !StaysOnMachineOrLink(*own)) return own;
   }
-  CAIRN_ASSIGN_OR_RETURN(const auto all, ReachableOwnAddresses());
+  CAIRN_ASSIGN_OR_RETURN(auto all, ReachableOwnAddresses());
+  if (!std::ranges::all_of(all, IsTemporary)) std::erase_if(all, IsTemporary);
   for (const int family : {AF_INET, AF_INET6}) {
     const std::string interface = DefaultRouteInterface(family);
     for (const InterfaceAddress& own : all) {

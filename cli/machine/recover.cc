@@ -95,13 +95,16 @@ Result<Recovery> RecoverCluster(Context& context, MachineChanges& changes, Machi
   plan.init = plan.adopt = plan.awaits_store = true;
   CAIRN_ASSIGN_OR_RETURN(plan, CheckMachineForInit(context, changes, plan));
   CAIRN_ASSIGN_OR_RETURN(const std::string key, ReadRecoveryKey(changes, flags.key_file));
-  CAIRN_ASSIGN_OR_RETURN(const std::optional<Recovery> interrupted, InterruptedRecovery(flags));
-  CAIRN_ASSIGN_OR_RETURN(const RecoveryFacts facts,
-                         GatherRecoveryFacts(changes, plan,
-                                             {.key = key,
-                                              .source = flags.source,
-                                              .stopped = flags.stopped,
-                                              .resumed = interrupted.has_value()}));
+  CAIRN_ASSIGN_OR_RETURN(std::optional<Recovery> interrupted, InterruptedRecovery(flags));
+  RecoveryQuestion question{
+      .key = key, .source = flags.source, .stopped = flags.stopped, .resumed = interrupted.has_value()};
+  CAIRN_ASSIGN_OR_RETURN(RecoveryFacts facts, GatherRecoveryFacts(changes, plan, question));
+  if (interrupted && facts.own_is_out_of_date) {
+    // Another recovery has served since, so the store that was put in place cannot go on as it is.
+    interrupted.reset();
+    question.resumed = false;
+    CAIRN_ASSIGN_OR_RETURN(facts, GatherRecoveryFacts(changes, plan, question));
+  }
   const RecoveryPlan decided = PlanRecovery(facts);
   CAIRN_RETURN_IF_ERROR(ShowAndAsk(context, changes, flags, facts, decided));
   Recovery recovery = interrupted.value_or(Recovery{.report = RecoveryJson(facts, decided)});

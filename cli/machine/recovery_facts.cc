@@ -58,10 +58,11 @@ class RecoveryScout {
     OtherMaster own{.host = plan_.host};
     Ask(ProbeOf(own).get(), own);
     facts_.own_master = own.state;
+    facts_.own_is_out_of_date = own.store && own.store->out_of_date();
     AskMasters();
     const bool served = own.state == OtherMaster::kServing ||
                         std::ranges::count(facts_.masters, OtherMaster::kServing, &OtherMaster::state) != 0;
-    if (!served && !question.resumed) CAIRN_RETURN_IF_ERROR(FindSources(question, own));
+    if (!served && !question.resumed) CAIRN_RETURN_IF_ERROR(FindSources(question));
     if (Interrupted()) return Status(StatusCode::kInterrupted, "interrupted; nothing was changed");
     std::ranges::sort(facts_.masters, {}, &OtherMaster::name);
     facts_.now_unix_seconds = SystemClock::Get()->WallNanos() / kNanosPerSecond;
@@ -98,13 +99,13 @@ class RecoveryScout {
     return Status::Ok();
   }
 
-  Status FindSources(const RecoveryQuestion& question, const OtherMaster& own) {
+  Status FindSources(const RecoveryQuestion& question) {
     CAIRN_ASSIGN_OR_RETURN(const UniqueFd key, KeyInMemory(question.key));
     SourceFinder finder(fmt::format("/proc/{}/fd/{}", getpid(), key.fd()), &facts_);
     CAIRN_RETURN_IF_ERROR(MountGuard{.records = "/dev/null"}.Check(kMasterDirectory));
     finder.AddStore(std::string(kMasterDirectory) + "/meta",
                     {"--config", std::string(kConfigDirectory) + kMasterConf});
-    if (own.store && own.store->out_of_date()) {
+    if (facts_.own_is_out_of_date) {
       for (RecoverySource& store : facts_.sources) store.survey.set_out_of_date(true);
     }
     for (const std::string& disk : disks_) finder.AddCopies(disk);

@@ -1,6 +1,7 @@
 #include "cli/machine/set_up.h"
 
 #include <fmt/format.h>
+#include <google/protobuf/util/json_util.h>
 #include <sys/random.h>
 
 #include <algorithm>
@@ -21,6 +22,7 @@
 #include "common/identity/local_identity.h"
 #include "common/identity/machine.h"
 #include "common/identity/token.h"
+#include "proto/cairn/masters.pb.h"
 
 namespace cairn::cli {
 namespace {
@@ -52,14 +54,20 @@ Status DropEtcdOfSingleStore(MachineChanges& changes) {
   if (!changes.state().report().votes() || master == UnitState::kRunning || changes.dry_run())
     return Status::Ok();
   CAIRN_ASSIGN_OR_RETURN(const std::string program, FindProgram("cairn-master"));
+  const std::string store = std::string(kMasterDirectory) + "/meta";
   CAIRN_ASSIGN_OR_RETURN(
-      const ProgramResult position,
-      RunProgram({"runuser", "-u", "cairn", "--", program, "--data", kMasterDirectory, "--show-position"},
+      const ProgramResult shown,
+      RunProgram({"runuser", "-u", "cairn", "--", program, "--data", kMasterDirectory, "--show-store", store},
                  kOpenStoreMs));
-  if (position.exit_code != 0)
-    return {StatusCode::kFailedPrecondition, "the metadata cannot be adopted: " + position.errors};
-  return position.output.find("\nlog       none") == std::string::npos ? Status::Ok()
-                                                                       : UndoMasterRole(changes);
+  proto::StoreSurveys found;
+  if (shown.exit_code != 0 || !google::protobuf::util::JsonStringToMessage(shown.output, &found).ok())
+    return {StatusCode::kFailedPrecondition, "the metadata cannot be adopted: " + shown.errors};
+  if (found.stores().empty() || found.stores(0).condition() == proto::StoreSurvey::EMPTY)
+    return {StatusCode::kFailedPrecondition, "the metadata cannot be adopted: there is none in " + store};
+  const proto::StoreSurvey& survey = found.stores(0);
+  if (survey.condition() != proto::StoreSurvey::INTACT)
+    return {StatusCode::kFailedPrecondition, "the metadata cannot be adopted: " + survey.problem()};
+  return survey.replicated() ? Status::Ok() : UndoMasterRole(changes);
 }
 
 void AcceptMasterAddresses(MachineChanges& changes, const proto::MachineView& view) {

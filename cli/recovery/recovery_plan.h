@@ -37,6 +37,7 @@ struct RecoveryFacts {
   bool needs_security = true;
   bool resumed = false;  // an interrupted recovery has put the store in place
   OtherMaster::State own_master = OtherMaster::kSilent;
+  bool own_is_out_of_date = false;  // as its running master says
   std::vector<RecoverySource> sources;
   std::vector<OtherMaster> masters;
   std::vector<std::string> stopped;      // names or hosts, by the administrator's word

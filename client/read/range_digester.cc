@@ -17,7 +17,7 @@ Status RangeDigester::Digests(uint64_t offset, std::span<wire::Digest> digests) 
   while (!digests.empty() && chunk_bytes % kRange == 0) {
     const auto part = digests.first(
         std::min({digests.size(), kRangesAtOnce, (chunk_bytes - offset % chunk_bytes) / kRange}));
-    const Status asked = AskChunk(offset, part);
+    Status asked = AskChunk(offset, part);
     if (attachment != lease_.attachment()) return LeaseGivenBack();
     if (asked.code() == StatusCode::kLeaseLost || asked.code() == StatusCode::kInterrupted) return asked;
     // The caller reads instead, which waits for servers and reports the error.

@@ -131,7 +131,9 @@ void EarlyPurge::Purge() {
       continue;
     for (const auto& [server, bytes] : effect.bytes) {
       purged_bytes_[server] += bytes;
-      if (needs_.contains(server) && (needs_[server] = Less(needs_[server], bytes)) == 0) {
+      if (!needs_.contains(server)) continue;
+      needs_[server] = Less(needs_[server], bytes);
+      if (needs_[server] == 0) {
         needs_.erase(server);
         served_.erase(server);
       }

@@ -139,6 +139,9 @@ void MachineRequests::AddMasters(const proto::MasterGroupStatus& group, const st
   }
   if (!deps_.machines.founding().token().empty()) *view->mutable_founding() = deps_.machines.founding();
   view->set_replicated(group.has_etcd());
+  for (const proto::EtcdMemberStatus& member : group.etcd().members()) {
+    if (!member.version().empty()) view->add_etcd_versions(member.version());
+  }
   for (const proto::MasterStatus& master : group.masters()) {
     const auto runs_it = [&](const proto::MachineRecord& machine) { return IsMasterOn(machine, master); };
     const auto machine = std::ranges::find_if(view->masters(), runs_it);

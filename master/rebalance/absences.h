@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "common/clock.h"
 #include "master/rebalance/rebalance_planner.h"
 #include "master/servers/server_registry.h"
 

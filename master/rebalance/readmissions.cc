@@ -77,7 +77,9 @@ double Readmissions::Fullness(ServerId id, const std::string& storage_class, uin
     used += disk.used_bytes();
     capacity += CapacityOf(disk);
   }
-  return capacity == 0 ? 1 : static_cast<double>(used - std::min(used, less_bytes)) / capacity;
+  return capacity == 0
+             ? 1
+             : static_cast<double>(used - std::min(used, less_bytes)) / static_cast<double>(capacity);
 }
 
 ServerId Readmissions::MemberToReplace(const Offered& offered, const proto::ChunkRecord& record,

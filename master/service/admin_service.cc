@@ -90,6 +90,7 @@ class AdminServiceImpl final : public proto::AdminService::CallbackService {
       deps_.status_admin.FillStatus(response);
       if (request->with_history()) deps_.status_admin.AddHistory(response);
       if (request->without_names()) RemoveNames(response);
+      if (!request->padding().empty()) response->set_padding(request->padding().substr(0, 64 << 10));
       FinishAfterCommit(finish);
     });
   }

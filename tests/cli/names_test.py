@@ -287,6 +287,7 @@ class Tour:
         self.run("session list", "--leases")
         self.run("top", "-n", "1", "--seconds", "0.1")
         self.run("doctor", codes=(1, 2))
+        self.run("alarm", "--test", "--settings", self.directory / NAME, codes=(1,))
         self.run("console login")
         self.run("session evict", self.query("session", "list")[0]["session"], "--reason", NAME, "--no-wait")
         self.run("umount", self.mount)

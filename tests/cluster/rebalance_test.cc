@@ -169,6 +169,9 @@ TEST(Rebalance, GoesOnWithoutTheCommandThatStartedItAndWithoutAServerThatDies) {
   ASSERT_TRUE(WaitUntil([&] { return Count(cluster->Status(), "chunks_below_policy") == 0; }, 120'000, 300))
       << cluster->Cairn({"status"}).out;
   EXPECT_EQ(cluster->Cairn({"rebalance", "set-rate", "64MiB"}).exit_code, 0);
+  EXPECT_TRUE(WaitUntil([&] { return state().value("yielding", "") == "it waits for cs2 (down)"; }, 180'000, 300)) << state().dump(1);
+  const RunResult removed = cluster->Cairn({"server", "remove", "cs2"});
+  EXPECT_EQ(removed.exit_code, 0) << removed.Both();
   EXPECT_TRUE(WaitUntil([&] { return state().value("state", "") == "idle"; }, 180'000, 300)) << state().dump(1);
   const std::string second = cluster->AddMount();
   for (int i = 0; i < files; ++i) ASSERT_EQ(ReadFile(second + "/" + Name(i)), Content(i)) << i;

@@ -16,10 +16,10 @@ USER = ["setpriv", "--reuid=1", "--regid=1", "--groups=7"]
 FLAGS = ["-u", "-x", "-R", "-L", "--ignore-existing", "--existing", "--size-only", "--delete", "--delete",
          "-c", "--delete-excluded", "--remove-source-files", "--chown=2:7", "--chown=:7", "--chmod=D750,F640",
          "--chmod=u+rwX,go-w", "--chmod=Dg+s,o=", "-vhP", "--stats", "-rlptgoD"]
-BACKUP_FLAGS = ["--max-size=9", "--max-size=300KB-1", "--min-size=9", "--min-size=0.1K", "--no-perms", "--no-owner",
-                "--no-group", "--no-perms", "--inplace", "--backup-dir=../old", "--backup-dir=../old/new", "-b",
-                "--suffix=.bak", "--delete", "--delete", "--delete-excluded", "--chmod=ugo=rwX", "--mkpath",
-                "-W", "--partial"]
+BACKUP_FLAGS = ["--max-size=9", "--max-size=300KB-1", "--min-size=9", "--min-size=0.1K", "--no-perms",
+                "--no-owner", "--no-group", "--no-perms", "--inplace", "--backup-dir=../old",
+                "--backup-dir=../old/new", "-b", "--suffix=.bak", "--delete", "--delete", "--delete-excluded",
+                "--chmod=ugo=rwX", "--mkpath", "-W", "--partial"]
 SOURCES = [["one/"], ["one/"], ["one"], ["one/", "two/"], ["two", "one/"], ["one/a", "two/b", "one/b"]]
 
 
@@ -121,9 +121,9 @@ def test_flags_leave_what_those_of_rsync_leave(site, public, seed, direction):
 
 
 def remove_what_rsync_leaves_to_chance(top, flags):
-    """Without -p, it gives a new entry the mode of one of another type that had the name. It copies the modes of entries
-    with extended attributes, and leaves its own rights on directories. And which name of a linked file comes
-    first decides whose mode and group all get."""
+    """Without -p, it gives a new entry the mode of one of another type that had the name. It copies the modes
+    of entries with extended attributes, and leaves its own rights on directories. And which name of a linked
+    file comes first decides whose mode and group all get."""
     for path in below(top) if "--no-perms" in flags else []:
         for key in os.listxattr(path, follow_symlinks=False):
             if key.startswith("user."):
@@ -136,7 +136,8 @@ def remove_what_rsync_leaves_to_chance(top, flags):
         if "--no-perms" in flags and changes_type and old.parent.resolve() == old.parent:
             run("rm", "-r", old)
     for path in below(top / "one"):
-        if any(flag.startswith("--no-") for flag in flags) and not path.is_dir() and path.lstat().st_nlink > 1:
+        linked = not path.is_dir() and path.lstat().st_nlink > 1
+        if linked and any(flag.startswith("--no-") for flag in flags):
             path.unlink()
     for path in top / "one", top / "copy", *below(top):
         if "--inplace" in flags and stat.S_ISREG(path.lstat().st_mode):  # Cairn replaces set-id files
@@ -159,7 +160,7 @@ def take_backups(top, flags):
              if name.endswith(suffix)}
     if "-b" in flags and not directory:
         run("find", top, "-name", f"*{suffix}", "-delete")
-        run("find", top, "-type", "d", "-exec", "touch", "{}", "+")  # rsync then copies no times of directories
+        run("find", top, "-type", "d", "-exec", "touch", "{}", "+")  # rsync then copies no directory's time
     return found
 
 
@@ -170,7 +171,8 @@ def test_the_flags_of_backup_scripts_leave_what_those_of_rsync_leave(site, publi
     dice, user = random.Random(name), USER if seed % 2 else []
     flags = dice.sample(BACKUP_FLAGS, 4)
     for pattern in dice.sample(PATTERNS[:-2], dice.randrange(4)):
-        flags.append("--filter=" + dice.choice(["- ", "+_", "P ", "protect ", "exclude_", "include "]) + pattern)
+        kind = dice.choice(["- ", "+_", "P ", "protect ", "exclude_", "include "])
+        flags.append(f"--filter={kind}{pattern}")
     if any(flag.startswith("--backup-dir") for flag in flags):  # rsync's --inplace makes no directories there
         flags = [flag for flag in flags if flag != "--inplace"]
     elif "-b" in flags:  # with these, rsync deletes the backups that it has just made
@@ -188,7 +190,8 @@ def test_the_flags_of_backup_scripts_leave_what_those_of_rsync_leave(site, publi
     copy = "new/deep/copy" if "--mkpath" in flags and seed % 3 == 0 else "copy"
     expected = attempt(*user, "rsync", "-aHX" if "--no-perms" in flags else "-aHAX", "--numeric-ids",
                        "--no-inc-recursive", *flags, f"{theirs}/one/", theirs / copy)
-    found = attempt(*user, "env", "-i", public / "cairn", "rsync", *flags, f"{origin}/one/", f"{target}/{copy}")
+    found = attempt(*user, "env", "-i", public / "cairn", "rsync", *flags, f"{origin}/one/",
+                    f"{target}/{copy}")
     print([*user, *flags], expected.stderr, found.stderr, sep="\n")
     assert found.returncode == min(expected.returncode, 1)
     backups, of_rsync = take_backups(ours, flags), take_backups(theirs, flags)

@@ -1,5 +1,5 @@
-cairn_test(daily_parts_test SOURCES parts_test.cc DEPS cairn_cli)
+cairn_test(daily_parts_test SOURCES alarm_policy_test.cc parts_test.cc DEPS cairn_cli)
 cairn_preload(slow_sync)
-foreach(name activity audit settings)
+foreach(name activity alarm audit settings)
   cairn_pytest(daily_${name}_test test_${name}.py TIMEOUT 900 LABELS cluster fuse)
 endforeach()

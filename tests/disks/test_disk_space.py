@@ -1,4 +1,4 @@
-"""Writes use all room that they may, drains keep to their limits, and a returning server keeps its replicas."""
+"""Writes use all room that they may, drains keep their limits, and a returning server keeps its replicas."""
 
 import os
 import signal

@@ -46,3 +46,19 @@ def test_two_recoveries_at_once_leave_one_leader_at_most(fleet: Fleet) -> None:
     require_files(c1)
     assert ask(first, "master verify")
     second.run("test ! -e /etc/cairn/recovery.json")
+
+
+def test_an_interrupted_recovery_starts_anew_after_another_has_served(fleet: Fleet) -> None:
+    m1, m2, m3, c1 = set_up_cluster(fleet)
+    together(*(lambda each=each: each.run(f"{STOP_MASTER} cairn-etcd") for each in (m1, m2, m3)))
+    recover = f"{RECOVER} --stopped m1,m2,m3 --yes --from {MASTER_DATA}/meta"
+    m1.attempt(f"{recover} --json > /dev/full")
+    m1.run(f"test -e /etc/cairn/recovery.json; {STOP_MASTER}")
+    m2.run(recover)
+    m2.wait("cairn status | grep '3 of 3 up'")
+    m2.run(STOP_MASTER)
+    m1.run("systemctl enable --now cairn-master")
+    m1.wait("cairn status | grep 'out of date'")
+    assert "A chunkserver has seen changes" in m1.run(recover)
+    m1.wait("cairn status | grep '3 of 3 up'")
+    require_files(c1)

@@ -104,6 +104,12 @@ def test_missing_etcd(refused, new, join, program, request):
     refused(f"{program}.*install", join)
 
 
+def test_a_flag_in_other_words_is_no_other_installation(new, join, request):
+    new.run("sed -i 's/^secure = true/secure = yes/' /etc/cairn/master.conf")
+    request.addfinalizer(lambda: new.run("sed -i 's/^secure = yes/secure = true/' /etc/cairn/master.conf"))
+    new.run(f"{join} --dry-run")
+
+
 def test_a_disk_with_other_data(refused, new, join, request):
     new.run(f"echo precious > {DISK}/thesis")
     request.addfinalizer(lambda: new.run(f"rm {DISK}/thesis"))

@@ -145,7 +145,8 @@ class CourtesyTest : public ::testing::Test {
   }
   StatusCode LockAndUnlockAtB(uint64_t inode, proto::LockType type, uint64_t byte) {
     const uint64_t asked = b_->Send(LockRequest(inode, type, byte));
-    if (!b_->HasReply(asked)) h_.Advance(200);  // for so long the master waits for a word of the lock's holder
+    if (!b_->HasReply(asked))
+      h_.Advance(200);  // for so long the master waits for a word of the lock's holder
     const StatusCode code = CodeOf(b_->Wait(asked));
     b_->Call(LockRequest(inode, proto::LOCK_UNLOCK, byte));
     return code;

@@ -260,17 +260,17 @@ class PackagesTest : public ::testing::Test {
         dpkg-deb -R "$deb" ../new
         version=$(dpkg-deb -f "$deb" Version)
         sed -i "s/$version/$version+1/g" ../new/DEBIAN/control
-        test ! -f ../new/etc/cairn/master.conf || echo '# of the newer package' | tee -a ../new/etc/cairn/master.conf >> ../new/etc/cairn/chunkserver.conf
+        for file in $(find ../new -name master.conf -o -name etcd.conf); do echo '# of the newer package' >> "$file"; done
         mkdir -p ../newer; dpkg-deb -Znone -b ../new ../newer/"${deb%.deb}-newer.deb" >/dev/null; rm -r ../new
       done
       rm *.deb; mv ../newer/*.deb .)sh");
     ASSERT_EQ(repacked.exit_code, 0) << repacked.Both();
-    Works("sed -i 's/^#listen = .*/listen = \"127.0.0.1:9400\"/' /etc/cairn/master.conf");
+    Works("sed -i 's/^#listen = .*/listen = \"127.0.0.1:9400\"/' /etc/cairn/master.conf; rm /etc/cairn/etcd.conf");
     const pid_t master = units_.at("master");
-    Works("apt-get install -y -qq -o Dpkg::Options::=--force-confold /debs/*-newer.deb >/tmp/upgrade.log 2>&1 || { tail -20 /tmp/upgrade.log; exit 1; }");
+    Works("apt-get install -y -qq /debs/*-newer.deb </dev/null >/tmp/upgrade.log 2>&1 || { tail -20 /tmp/upgrade.log; exit 1; }");
     Works("dpkg-query -W -f '${Version}\\n' cairn-server | grep -q +1");
     Works("grep -q '^listen = \"127.0.0.1:9400\"' /etc/cairn/master.conf; ! grep -q 'newer package' /etc/cairn/master.conf || exit 1");
-    Works("grep -q 'newer package' /etc/cairn/chunkserver.conf");
+    Works("grep -q 'newer package' /etc/cairn/etcd.conf");
     EXPECT_EQ(waitpid(master, nullptr, WNOHANG), 0) << "the master ended";
     EXPECT_TRUE(Healthy()) << "an upgrade leaves the daemons running";
     for (const std::string name : {"s1", "s2", "s3", "master"}) {  // one at a time, as docs/operations/upgrades.md says

@@ -37,10 +37,10 @@ export default {
     const rows = all.map((server) => {
       const its = space(server.disks);
       return [
-        h("span", { title: server.address }, serverLink(server.server)),
+        h("div", {}, serverLink(server.server), h("div", { class: "muted nowrap" }, server.address)),
         server.mode === "removed" ? tag("idle", "removed")
           : h("span", { class: "row" }, stateTag(server), server.mode !== "in service" && tag("warn", modeText(server))),
-        h("span", { class: "nowrap" }, place(server)), spaceBar(server.disks), f.bytes(its.free), f.bytes(its.total),
+        h("span", { class: "nowrap" }, place(server)), f.count(server.chunks), spaceBar(server.disks), f.bytes(its.free), f.bytes(its.total),
         traffic(server, "read_bytes"), traffic(server, "written_bytes"), `${(server.load / 10).toFixed(1)} %`,
         h("span", { class: "muted" }, note(server)),
       ];
@@ -49,7 +49,7 @@ export default {
       head("Servers", status.removed_servers.length > 0 &&
         h("label", { class: "check" }, h("input", { type: "checkbox", onchange: (event) => { state.removed = event.target.checked; render(); } }), "Also removed ones")),
       flushCard(null, null, h("div", { class: "dense" }, table([
-        { title: "Server" }, { title: "State" }, { title: "Zone / rack", wide: true }, { title: "Disks" },
+        { title: "Server" }, { title: "State" }, { title: "Zone / rack", wide: true }, { title: "Chunks", num: true, wide: true }, { title: "Disks" },
         { title: "Free", num: true }, { title: "Capacity", num: true, wide: true }, { title: "Read", num: true }, { title: "Written", num: true },
         { title: "Load", num: true, wide: true }, { title: "Note", wide: true },
       ], rows, "No chunkserver has joined yet"))),
