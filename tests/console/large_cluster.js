@@ -15,6 +15,7 @@ const disksOf = (id) => times(12, (number) => {
 });
 
 function enlarge(status) {
+  status.metadata.copies = { wanted: 3, current: 3, age_seconds: "12", copies: times(3, (id) => ({ state: "current", host: `store-${id}` })) };
   status.servers = times(20, (id) => ({
     ...status.servers[0], server: id, last_heartbeat_ms: "0",
     traffic: { read_bytes: text(status.unix_ms % 1e8 * id * 9e4), written_bytes: text(status.unix_ms % 1e8 * 2 ** 30 / 1000) },

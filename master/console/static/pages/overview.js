@@ -115,7 +115,7 @@ function lastBackup(metadata) {
 function metadataCopies(copies) {
   if (!f.n(copies?.wanted)) return "none";
   const hosts = new Set(copies.copies.filter((copy) => copy.state === "current").map((copy) => copy.host));
-  const places = hosts.size ? ` on ${[...hosts].join(", ")}` : "";
+  const places = hosts.size ? `, on ${[...hosts].join(", ")}` : "";
   return `${copies.current} of ${copies.wanted} current${places}, ${f.duration(f.n(copies.age_seconds))} behind`;
 }
 
@@ -160,7 +160,7 @@ export default {
           ["Version", status.version],
           ["Feature level", `${status.metadata.feature_level} of ${status.metadata.max_feature_level}`],
           ["Last backup", lastBackup(status.metadata)],
-          ["Copies on data disks", metadataCopies(status.metadata.copies)],
+          ["Disk copies", metadataCopies(status.metadata.copies)],
           ["Quarantine", `${f.plural(status.metadata.quarantined_replicas, "replica")}, ${f.count(status.metadata.held_replicas)} held`],
         ]))),
       status.cold && coldData(status.cold),
