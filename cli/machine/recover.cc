@@ -27,7 +27,8 @@ Result<std::optional<Recovery>> InterruptedRecovery(const RecoverFlags& flags) {
   CAIRN_ASSIGN_OR_RETURN(const auto text, ReadExactFile(kRecoveryFile));
   CAIRN_ASSIGN_OR_RETURN(const bool has_store, PathExists(std::string(kMasterDirectory) + "/meta"));
   if (!text || !has_store) return none;
-  const auto note = ParseJsonLike(*text, R"({"from": "", "kept_address": true, "report": {}})");
+  const auto note =
+      ParseJsonLike(*text, R"({"from": "", "kept_address": true, "had_rival": true, "report": {}})");
   if (!note.ok()) {
     return Status(StatusCode::kMalformed,
                   std::string(kRecoveryFile) + " is damaged; remove it, and repeat the command");
@@ -35,12 +36,15 @@ Result<std::optional<Recovery>> InterruptedRecovery(const RecoverFlags& flags) {
   if (!flags.source.empty() && flags.source != note->value("from", "")) return none;
   return std::optional(Recovery{.report = note->value("report", nlohmann::json::object()),
                                 .adopted = true,
-                                .kept_address = note->value("kept_address", false)});
+                                .kept_address = note->value("kept_address", false),
+                                .had_rival = note->value("had_rival", false)});
 }
 
 Status NoteRecovery(const Recovery& recovery, const RecoverFlags& flags) {
-  const nlohmann::json note{
-      {"from", flags.source}, {"kept_address", recovery.kept_address}, {"report", recovery.report}};
+  const nlohmann::json note{{"from", flags.source},
+                            {"kept_address", recovery.kept_address},
+                            {"had_rival", recovery.had_rival},
+                            {"report", recovery.report}};
   CAIRN_RETURN_IF_ERROR(MakeDirectoriesDurably(kConfigDirectory));
   return ReplaceFile(kRecoveryFile, JsonText(note) + "\n");
 }
@@ -72,12 +76,15 @@ Status AdoptRecoveredMaster(const Context& context, MachineChanges& changes, Mac
 
 // Another recovery may have run at the same time, or former masters may have booted. If both sides see each
 // other here, both stop.
-Status YieldToRivalLeader(MachineChanges& changes, const MachinePlan& plan, const std::string& key) {
+Status YieldToRivalLeader(MachineChanges& changes, const MachinePlan& plan, const std::string& key,
+                          Recovery recovery, const RecoverFlags& flags) {
   CAIRN_ASSIGN_OR_RETURN(const RecoveryFacts facts,
                          GatherRecoveryFacts(changes, plan, {.key = key, .resumed = true}));
   const auto rival = std::ranges::find(facts.masters, OtherMaster::kServing, &OtherMaster::state);
   if (rival == facts.masters.end()) return Status::Ok();
   CAIRN_RETURN_IF_ERROR(changes.Disable(kMasterService));
+  recovery.had_rival = true;
+  CAIRN_RETURN_IF_ERROR(NoteRecovery(recovery, flags));
   return {StatusCode::kFailedPrecondition,
           "the master at " + rival->host +
               " serves too, so this machine's was stopped again. Recover on one machine only. "
@@ -99,8 +106,9 @@ Result<Recovery> RecoverCluster(Context& context, MachineChanges& changes, Machi
   RecoveryQuestion question{
       .key = key, .source = flags.source, .stopped = flags.stopped, .resumed = interrupted.has_value()};
   CAIRN_ASSIGN_OR_RETURN(RecoveryFacts facts, GatherRecoveryFacts(changes, plan, question));
-  if (interrupted && facts.own_is_out_of_date) {
+  if (interrupted && (interrupted->had_rival || facts.own_is_out_of_date)) {
     // Another recovery has served since, so the store that was put in place cannot go on as it is.
+    question.had_rival = interrupted->had_rival;
     interrupted.reset();
     question.resumed = false;
     CAIRN_ASSIGN_OR_RETURN(facts, GatherRecoveryFacts(changes, plan, question));
@@ -122,7 +130,7 @@ Result<Recovery> RecoverCluster(Context& context, MachineChanges& changes, Machi
         PutStoreInPlace(changes, decided.method, source, key, [&] { return NoteRecovery(recovery, flags); }));
   }
   MachinePlan adoption = plan;
-  adoption.when_master_serves = [&] { return YieldToRivalLeader(changes, plan, key); };
+  adoption.when_master_serves = [&] { return YieldToRivalLeader(changes, plan, key, recovery, flags); };
   CAIRN_RETURN_IF_ERROR(AdoptRecoveredMaster(context, changes, adoption));
   return recovery;
 }

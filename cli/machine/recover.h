@@ -26,6 +26,7 @@ struct Recovery {
   nlohmann::json report;      // RecoveryJson of the plan
   bool adopted = false;       // this machine runs the only master now
   bool kept_address = false;  // the other machines know its address as a master's
+  bool had_rival = false;     // it was stopped because another master served too
 };
 
 // An error's message may have several lines. A repeat goes on where this ended, until ForgetRecovery.

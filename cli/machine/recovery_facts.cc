@@ -105,7 +105,7 @@ class RecoveryScout {
     CAIRN_RETURN_IF_ERROR(MountGuard{.records = "/dev/null"}.Check(kMasterDirectory));
     finder.AddStore(std::string(kMasterDirectory) + "/meta",
                     {"--config", std::string(kConfigDirectory) + kMasterConf});
-    if (facts_.own_is_out_of_date) {
+    if (facts_.own_is_out_of_date || question.had_rival) {
       for (RecoverySource& store : facts_.sources) store.survey.set_out_of_date(true);
     }
     for (const std::string& disk : disks_) finder.AddCopies(disk);

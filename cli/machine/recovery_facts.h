@@ -20,6 +20,7 @@ struct RecoveryQuestion {
   std::string source;  // --from
   std::vector<std::string> stopped;
   bool resumed = false;
+  bool had_rival = false;  // another master has served since this machine's store was put in place
 };
 // `plan` has the machine's name and address.
 Result<RecoveryFacts> GatherRecoveryFacts(MachineChanges& changes, const MachinePlan& plan,

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "cli/admin/admin_client.h"
 #include "cli/core/system.h"
 #include "cli/machine/checks.h"
 #include "cli/machine/cluster_link.h"
@@ -84,6 +85,17 @@ void AcceptMasterAddresses(MachineChanges& changes, const proto::MachineView& vi
   *state.mutable_master_addresses() = view.master_addresses();
 }
 
+// Such a master takes no chunkserver, so waiting would not help.
+Status CheckOwnMetadataIsCurrent(const proto::MachineState& state) {
+  if (!state.roles().master() || state.report().votes()) return Status::Ok();
+  const std::string own = identity::MachineAddress(state.host(), identity::kMachineMasterPort);
+  const auto survey = AdminClient({own}, MachineIdentityDirectory(state, proto::ROLE_ADMIN)).SurveyAt(own);
+  if (!survey.ok() || !survey->store().out_of_date()) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          "a chunkserver has seen newer metadata than this machine's; `cairn machine recover` says what can "
+          "be done"};
+}
+
 Status AwaitChunkserver(MachineChanges& changes, const std::vector<std::string>& new_disks) {
   while (changes.state().roles().chunkserver()) {
     for (const std::string& path : new_disks) CAIRN_RETURN_IF_ERROR(InspectDisk(path).status());
@@ -100,6 +112,7 @@ Status AwaitChunkserver(MachineChanges& changes, const std::vector<std::string>&
     };
     if (new_disks.empty() ? std::ranges::any_of(servers, is_up) : std::ranges::all_of(servers, is_up)) break;
     CAIRN_RETURN_IF_ERROR(CheckUnitLives(kChunkserverService));
+    CAIRN_RETURN_IF_ERROR(CheckOwnMetadataIsCurrent(changes.state()));
     CAIRN_RETURN_IF_ERROR(
         changes.Yield("the chunkserver to register its disks (journalctl -u cairn-chunkserver)"));
   }

@@ -35,9 +35,13 @@ def test_two_recoveries_at_once_leave_one_leader_at_most(fleet: Fleet) -> None:
     print(results)
     assert any("serves" in each.stderr and each.returncode != 0 for each in results)
 
-    first, second = (m2, m1) if results[1].returncode == 0 else (m1, m2)
+    first, second = (m1, m2) if "serves" in results[1].stderr else (m2, m1)
     assert second.attempt("systemctl is-active cairn-master").returncode != 0
-    output = next((each.stdout for each in results if each.returncode == 0), "") or first.run(recover)
+    output = next((each.stdout for each in results if each.returncode == 0), "")
+    if output:  # a chunkserver may have met the other master
+        first.wait("cairn status | grep -E '3 of 3 up|out of date'")
+    if not output or "out of date" in first.attempt("cairn status").stdout:
+        output = first.run(recover)
     lines = rejoin_lines(output)
     second.run(lines[second.name])
     m3.run(lines["m3"])
