@@ -236,7 +236,7 @@ def test_a_source_does_not_land_on_the_backups(copies, intruder, directory):
 
 def test_an_empty_backup_directory_is_refused(copies):
     copies.make("file")
-    assert "--backup-dir is empty" in copies.rsync("--backup-dir", "", code=1).stderr
+    assert "--backup-dir is empty" in copies.rsync("--backup-dir", "", code=2).stderr
 
 
 def test_a_backup_reaches_another_volume(site, copies):
