@@ -58,6 +58,7 @@ class Pair:
 
     def carried(self, *words, code=0):
         """The bytes that the command moves over the network."""
+        assert wait_until(network_is_quiet)  # the last replica of earlier writes may still be on its way
         before = loopback_bytes()
         result = attempt(*self.command(*words))
         assert result.returncode == code, result.stderr
@@ -78,6 +79,12 @@ def directions(*names):
 
 def loopback_bytes():
     return int(re.search(r"lo: *(\d+)", Path("/proc/net/dev").read_text())[1])
+
+
+def network_is_quiet():
+    before = loopback_bytes()
+    time.sleep(0.2)
+    return loopback_bytes() - before < RANGE
 
 
 def poke(path, *offsets):
