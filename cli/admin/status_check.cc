@@ -36,12 +36,12 @@ std::string CheckSummary(const proto::StatusResponse& status) {
   return text;
 }
 
+}  // namespace
+
 Result<proto::StatusResponse> AskForStatus(const Context& context) {
   CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
   return AdminClient(context, masters).ClusterHealth();
 }
-
-}  // namespace
 
 CheckState CheckStateOf(const Result<proto::StatusResponse>& status) {
   if (!status.ok()) return CheckState::kUnknown;

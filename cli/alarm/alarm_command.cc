@@ -9,9 +9,8 @@
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
-#include "cli/admin/admin_client.h"
+#include "cli/admin/status_check.h"
 #include "cli/alarm/alarm_policy.h"
-#include "cli/core/config.h"
 #include "cli/core/system.h"
 #include "cli/core/waiting.h"
 #include "common/clock.h"
@@ -59,14 +58,6 @@ Result<std::string> ReadAlarmProgram(const std::string& settings) {
   return program;
 }
 
-// Anew each time, since the masters' addresses and this machine's identity can change.
-Result<proto::StatusResponse> AskForAlarm(const Context& context) {
-  CAIRN_ASSIGN_OR_RETURN(const auto masters, FindMasters(context));
-  Context unescaped = context;
-  unescaped.json = true;
-  return AdminClient(unescaped, masters).ClusterHealth();
-}
-
 Status RaiseAlarm(Context& context, const std::string& settings, const char* event,
                   const Result<proto::StatusResponse>& status) {
   constexpr std::array kStates{"ok", "warning", "degraded", "critical", "unreachable"};
@@ -96,11 +87,12 @@ Status RaiseAlarm(Context& context, const std::string& settings, const char* eve
 
 Status RunAlarm(Context& context, const AlarmFlags& flags) {
   constexpr std::array kEvents{"worse", "better", "reminder"};
+  context.json = true;  // the program gets the texts unescaped
   CAIRN_RETURN_IF_ERROR(ReadAlarmProgram(flags.settings).status());
-  if (flags.test) return RaiseAlarm(context, flags.settings, "test", AskForAlarm(context));
+  if (flags.test) return RaiseAlarm(context, flags.settings, "test", AskForStatus(context));
   AlarmPolicy policy;
   while (!Interrupted() && (access(flags.settings.c_str(), F_OK) == 0 || errno != ENOENT)) {
-    const Result<proto::StatusResponse> status = AskForAlarm(context);
+    const Result<proto::StatusResponse> status = AskForStatus(context);
     const auto event = policy.Observe(SystemClock::Get()->NowNanos() / kNanosPerSecond, TroubleOf(status));
     if (event && !Interrupted()) {
       const Status raised =
