@@ -1,5 +1,6 @@
 #include "chunkserver/server.h"
 
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

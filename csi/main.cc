@@ -1,5 +1,6 @@
 // `cairn-csi`: the three parts of the Kubernetes driver (docs/operations/kubernetes.md).
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

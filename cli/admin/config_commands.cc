@@ -1,5 +1,6 @@
 // config show, set and unset.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>

@@ -1,5 +1,6 @@
 // join and identity show: the commands that work on this machine's own identities.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>

@@ -1,6 +1,7 @@
 #include "cli/admin/security_text.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -1,5 +1,6 @@
 // master verify: the leader commits a mark, and every master digests its store as it was at that mark.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>

@@ -1,5 +1,6 @@
 // The command line of `cairn machine`.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 
 #include <CLI/CLI.hpp>

@@ -1,6 +1,7 @@
 #include "cli/machine/config_edits.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cctype>

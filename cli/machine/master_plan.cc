@@ -1,6 +1,7 @@
 #include "cli/machine/master_plan.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <functional>

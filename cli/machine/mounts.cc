@@ -1,6 +1,7 @@
 #include "cli/machine/mounts.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/core/system.h"
 #include "cli/machine/config_edits.h"

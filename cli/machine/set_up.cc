@@ -1,6 +1,7 @@
 #include "cli/machine/set_up.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <google/protobuf/util/json_util.h>
 #include <sys/random.h>
 

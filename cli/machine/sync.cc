@@ -1,6 +1,7 @@
 #include "cli/machine/sync.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/core/system.h"
 #include "cli/machine/address.h"

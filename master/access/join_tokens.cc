@@ -1,6 +1,7 @@
 #include "master/access/join_tokens.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -2,6 +2,7 @@
 #include "master/admin/admin_metadata.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "common/escape.h"
 #include "master/access/rights.h"

@@ -1,6 +1,7 @@
 #include "master/admin/admin_security.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>

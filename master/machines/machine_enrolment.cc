@@ -1,6 +1,7 @@
 #include "master/machines/machine_enrolment.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -1,6 +1,7 @@
 #include "master/replication/succession.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdint>

@@ -1,6 +1,7 @@
 #include "master/seed/migration.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,7 @@
 #include "master/servers/copy_fit.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cmath>

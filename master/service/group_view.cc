@@ -1,6 +1,7 @@
 #include "master/service/group_view.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

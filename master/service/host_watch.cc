@@ -1,6 +1,7 @@
 #include "master/service/host_watch.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -1,6 +1,7 @@
 #include "s3/rules/cors.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
