@@ -16,6 +16,7 @@
 #include "chunkserver/store/disk_health.h"
 #include "common/rocksdb_env.h"
 #include "common/rocksdb_log.h"
+#include "common/rocksdb_result.h"
 
 namespace cairn::chunkserver {
 namespace {
@@ -135,12 +136,11 @@ Result<std::unique_ptr<IndexDb>> IndexDb::Open(const std::string& directory, uin
   options.max_manifest_file_size = 4 << 20;
   options.manifest_preallocation_size = 64 << 10;
 
-  rocksdb::DB* db = nullptr;
   if (access == Access::kRead) index->refusal_ = ErrnoStatus(EROFS, "change the index in " + directory);
-  const rocksdb::Status status =
-      access == Access::kRead ? rocksdb::DB::OpenForReadOnly(options, directory, &db) : rocksdb::DB::Open(options, directory, &db);
+  const rocksdb::Status status = access == Access::kRead
+                                     ? rocksdb::DB::OpenForReadOnly(options, directory, OpenedInto(index->db_).get())
+                                     : rocksdb::DB::Open(options, directory, OpenedInto(index->db_).get());
   CAIRN_RETURN_IF_ERROR(FromRocks(status, "open the index in " + directory));
-  index->db_.reset(db);
   return index;
 }
 

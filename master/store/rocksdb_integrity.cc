@@ -5,6 +5,7 @@
 
 #include "common/mark_file.h"
 #include "common/rocksdb_log.h"
+#include "common/rocksdb_result.h"
 #include "master/store/rocksdb_internal.h"
 
 namespace cairn::master {
@@ -40,10 +41,10 @@ Status CheckSyncedMark(const std::string& directory) {
   if (!mark) return Status::Ok();
   // Read-only, because a normal open throws the rest of a damaged log away. Only the default family is
   // opened: the records of the others are checked and counted, but not loaded.
-  rocksdb::DB* raw = nullptr;
-  CAIRN_RETURN_IF_ERROR(ToStatus(rocksdb::DB::OpenForReadOnly(InspectionOptions(directory), directory, &raw),
-                                 "open", directory));
-  const std::unique_ptr<rocksdb::DB> db(raw);
+  std::unique_ptr<rocksdb::DB> db;
+  CAIRN_RETURN_IF_ERROR(
+      ToStatus(rocksdb::DB::OpenForReadOnly(InspectionOptions(directory), directory, OpenedInto(db).get()),
+               "open", directory));
   if (db->GetLatestSequenceNumber() >= mark->front()) return Status::Ok();
   return {
       StatusCode::kCorrupt,
@@ -70,10 +71,10 @@ Status VerifyRocksdbStore(const std::string& directory) {
   families.reserve(names.size());
   for (const std::string& name : names) families.emplace_back(name, options);
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
-  rocksdb::DB* raw = nullptr;
+  std::unique_ptr<rocksdb::DB> db;
   CAIRN_RETURN_IF_ERROR(internal::ToStatus(
-      rocksdb::DB::OpenForReadOnly(options, directory, families, &handles, &raw), "verify", directory));
-  const std::unique_ptr<rocksdb::DB> db(raw);
+      rocksdb::DB::OpenForReadOnly(options, directory, families, &handles, OpenedInto(db).get()), "verify",
+      directory));
   const rocksdb::Status verified = db->VerifyChecksum();
   for (auto* handle : handles) (void)db->DestroyColumnFamilyHandle(handle);
   return internal::ToStatus(verified, "verify", directory);

@@ -18,6 +18,7 @@
 #include "common/durable_files.h"
 #include "common/rocksdb_env.h"
 #include "common/rocksdb_log.h"
+#include "common/rocksdb_result.h"
 #include "master/store/feature_level.h"
 #include "master/store/rocksdb_integrity.h"
 #include "master/store/rocksdb_internal.h"
@@ -207,10 +208,9 @@ Status CheckForeign(const RocksdbStoreOptions& options, const std::vector<std::s
   if (ours) return Status::Ok();
   rocksdb::Options read_options;
   read_options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
-  rocksdb::DB* raw = nullptr;
-  CAIRN_RETURN_IF_ERROR(ToStatus(rocksdb::DB::OpenForReadOnly(read_options, options.directory, &raw), "open",
-                                 options.directory));
-  const std::unique_ptr<rocksdb::DB> db(raw);
+  std::unique_ptr<rocksdb::DB> db;
+  CAIRN_RETURN_IF_ERROR(ToStatus(
+      rocksdb::DB::OpenForReadOnly(read_options, options.directory, OpenedInto(db).get()), "open", options.directory));
   const std::unique_ptr<rocksdb::Iterator> it(db->NewIterator(rocksdb::ReadOptions()));
   it->SeekToFirst();
   if (it->Valid()) {
@@ -310,11 +310,9 @@ Result<std::unique_ptr<MetaStore>> OpenRocksdbStore(const RocksdbStoreOptions& o
     descriptors.back().options.memtable_prefix_bloom_size_ratio = 0.01;
   }
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
-  rocksdb::DB* raw = nullptr;
-  CAIRN_RETURN_IF_ERROR(
-      ToStatus(rocksdb::DB::Open(db_options, options.directory, descriptors, &handles, &raw), "open",
-               options.directory));
-  database.db.reset(raw);
+  CAIRN_RETURN_IF_ERROR(ToStatus(
+      rocksdb::DB::Open(db_options, options.directory, descriptors, &handles, OpenedInto(database.db).get()),
+      "open", options.directory));
   database.default_family = handles[0];
   std::copy(handles.begin() + 1, handles.end(), database.families.begin());
   CAIRN_ASSIGN_OR_RETURN(const Uuid cluster, CheckIdentity(options, database));

@@ -3,6 +3,7 @@
 #include <rocksdb/db.h>
 
 #include "common/rocksdb_log.h"
+#include "common/rocksdb_result.h"
 #include "master/store/feature_level.h"
 #include "master/store/memory_store.h"
 #include "master/store/meta_txn.h"
@@ -49,12 +50,12 @@ Result<PeekedStore> PeekIntoRocksdbStore(const std::string& directory,
   const std::vector<rocksdb::ColumnFamilyDescriptor> families{
       {rocksdb::kDefaultColumnFamilyName, options}, {std::string(FamilyName(Family::kMeta)), options}};
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
-  rocksdb::DB* raw = nullptr;
-  const rocksdb::Status opened = rocksdb::DB::OpenForReadOnly(options, directory, families, &handles, &raw);
+  std::unique_ptr<rocksdb::DB> db;
+  const rocksdb::Status opened =
+      rocksdb::DB::OpenForReadOnly(options, directory, families, &handles, OpenedInto(db).get());
   if (opened.IsPathNotFound() || opened.IsNotFound())
     return Status(StatusCode::kCorrupt, "a file is missing: " + opened.ToString());
   CAIRN_RETURN_IF_ERROR(internal::ToStatus(opened, "open", directory));
-  const std::unique_ptr<rocksdb::DB> db(raw);
   auto records = CopyPeekedRecords(*db, handles.back(), prefixes);
   for (auto* handle : handles) (void)db->DestroyColumnFamilyHandle(handle);
   CAIRN_RETURN_IF_ERROR(records.status());

@@ -21,6 +21,7 @@
 #include <thread>
 
 #include "common/check.h"
+#include "common/rocksdb_result.h"
 #include "master/store/meta_txn.h"
 #include "tests/state/temp_dir.h"
 
@@ -139,10 +140,10 @@ TEST(RocksdbStore, RefusesForeignDirectoriesAndFiles) {
   EXPECT_EQ(OpenRocksdbStore(At(dir.Sub("photos/cat.jpg"))).code(), StatusCode::kFailedPrecondition);
   rocksdb::Options options;
   options.create_if_missing = true;
-  rocksdb::DB* db = nullptr;
-  ASSERT_TRUE(rocksdb::DB::Open(options, dir.Sub("other"), &db).ok());
+  std::unique_ptr<rocksdb::DB> db;
+  ASSERT_TRUE(rocksdb::DB::Open(options, dir.Sub("other"), OpenedInto(db).get()).ok());
   ASSERT_TRUE(db->Put(rocksdb::WriteOptions(), "key", "value").ok());
-  delete db;
+  db.reset();
   EXPECT_EQ(OpenRocksdbStore(At(dir.Sub("other"))).code(), StatusCode::kFailedPrecondition);
 }
 
