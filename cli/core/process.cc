@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -36,11 +37,6 @@ class Descriptor {
   int fd_;
 };
 
-int PidfdOpen(pid_t pid) { return static_cast<int>(syscall(SYS_pidfd_open, pid, 0)); }
-int PidfdSignal(int pidfd, int signal) {
-  return static_cast<int>(syscall(SYS_pidfd_send_signal, pidfd, signal, nullptr, 0));
-}
-
 pid_t ReadPid(const std::string& pid_file) {
   std::ifstream file(pid_file);
   pid_t pid = 0;
@@ -54,6 +50,43 @@ bool IsZombie(pid_t pid) {
   const size_t end_of_name = line.rfind(')');
   return end_of_name != std::string::npos && line.compare(end_of_name + 1, 2, " Z") == 0;
 }
+
+// By a pidfd, or before Linux 5.3 by its number.
+class WatchedProcess {
+ public:
+  explicit WatchedProcess(pid_t pid) : pid_(pid), pidfd_(static_cast<int>(syscall(SYS_pidfd_open, pid, 0))), gone_(pidfd_.get() < 0 && errno == ESRCH) {}
+
+  bool gone() const { return gone_; }
+
+  int Signal(int signal) const {
+    if (pidfd_.get() < 0) return kill(pid_, signal);
+    return static_cast<int>(syscall(SYS_pidfd_send_signal, pidfd_.get(), signal, nullptr, 0));
+  }
+
+  // False if a thread of it is left after this time.
+  bool AwaitEnd(int timeout_ms) const {
+    constexpr int kStepMs = 10;
+    pollfd ended{.fd = pidfd_.get(), .events = POLLIN, .revents = 0};
+    if (pidfd_.get() >= 0) return poll(&ended, 1, timeout_ms) != 0;
+    for (int waited_ms = 0; !HasEnded(); waited_ms += kStepMs) {
+      if (waited_ms >= timeout_ms) return false;
+      poll(nullptr, 0, kStepMs);
+    }
+    return true;
+  }
+
+ private:
+  bool HasEnded() const {
+    constexpr nlink_t kLinksWithOneThread = 3;
+    struct stat threads {};
+    return stat(("/proc/" + std::to_string(pid_) + "/task").c_str(), &threads) != 0 ||
+           (threads.st_nlink <= kLinksWithOneThread && IsZombie(pid_));
+  }
+
+  const pid_t pid_;
+  const Descriptor pidfd_;
+  const bool gone_;
+};
 
 // The daemon may have been started with another path to the same file (a symbolic link on the way).
 bool IsSameFile(const std::string& given, const std::string& pid_file) {
@@ -87,9 +120,7 @@ void AwaitEndIfDying(pid_t pid, const std::string& binary) {
   std::string name;
   std::getline(std::ifstream(directory + "/comm"), name);
   if (name != binary.substr(0, kNameBytes) || std::ifstream(directory + "/cmdline").peek() != EOF) return;
-  const Descriptor process(PidfdOpen(pid));
-  pollfd ended{.fd = process.get(), .events = POLLIN, .revents = 0};
-  if (process.get() >= 0) poll(&ended, 1, kDyingMs);
+  WatchedProcess(pid).AwaitEnd(kDyingMs);
 }
 
 std::vector<char*> NullTerminated(const std::vector<std::string>& strings) {
@@ -114,7 +145,9 @@ std::vector<char*> NullTerminated(const std::vector<std::string>& strings) {
   dup2(output, STDERR_FILENO);
   dup2(report, 3);
   fcntl(3, F_SETFD, FD_CLOEXEC);
-  close_range(4, UINT_MAX, 0);
+  if (close_range(4, UINT_MAX, 0) != 0) {  // before Linux 5.9
+    for (int fd = std::min(getdtablesize(), 1 << 16) - 1; fd >= 4; --fd) close(fd);
+  }
   execve(argv[0], argv, envp);
   const int error = errno;
   if (write(3, &error, sizeof error) < 0) _exit(126);
@@ -175,20 +208,19 @@ std::string ChildEnded(pid_t pid, int* exit_code) {
 Result<StopResult> StopDaemon(const std::string& pid_file, const std::string& binary, int patience_ms) {
   const pid_t pid = ReadPid(pid_file);
   if (pid == 0) return StopResult{};
-  const Descriptor pidfd(PidfdOpen(pid));
-  if (pidfd.get() < 0 || !IsOurs(pid, pid_file, binary)) {
+  const WatchedProcess process(pid);
+  if (process.gone() || !IsOurs(pid, pid_file, binary)) {
     unlink(pid_file.c_str());
     return StopResult{};
   }
   StopResult result{.was_running = true};
-  if (PidfdSignal(pidfd.get(), SIGTERM) != 0 && errno != ESRCH) {
+  if (process.Signal(SIGTERM) != 0 && errno != ESRCH) {
     return ErrnoStatus(errno, "signal " + binary + " (pid " + std::to_string(pid) + ")");
   }
-  pollfd waiter{.fd = pidfd.get(), .events = POLLIN, .revents = 0};
-  if (poll(&waiter, 1, patience_ms) == 0) {
+  if (!process.AwaitEnd(patience_ms)) {
     result.killed = true;
-    PidfdSignal(pidfd.get(), SIGKILL);
-    if (poll(&waiter, 1, 10'000) == 0) {
+    process.Signal(SIGKILL);
+    if (!process.AwaitEnd(10'000)) {
       return Status(StatusCode::kTimeout, binary + " (pid " + std::to_string(pid) +
                                               ") does not end even on SIGKILL: it hangs in the kernel");
     }

@@ -3,6 +3,7 @@
 // A pid file alone proves nothing: after a crash or a reboot its number may belong to another process. A
 // daemon counts as ours only if /proc/PID/cmdline names the expected binary and the very pid file. Signals go
 // through a pidfd taken before that check, so that a number which is recycled in between is never signalled.
+// Before Linux 5.3 they go to the number.
 // Thread-safety: stateless; Spawn forks, so call it from a single-threaded program.
 #pragma once
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -13,6 +14,7 @@
 #include "cli/core/layout.h"
 #include "cli/core/process.h"
 #include "cli/local/up.h"
+#include "tests/support/failing_calls.h"
 
 namespace cairn::cli {
 namespace {
@@ -123,6 +125,24 @@ TEST_F(LocalTest, ADaemonThatIgnoresSigtermIsKilled) {
   ASSERT_TRUE(stopped.ok()) << stopped.status().ToString();
   EXPECT_TRUE(stopped->killed);
   EXPECT_NE(kill(pid, 0), 0);
+}
+
+TEST_F(LocalTest, DaemonsStartAndStopWithoutTheCallsOfLinux5) {
+  WithFailingCalls({SYS_pidfd_open, SYS_pidfd_send_signal, SYS_close_range}, ENOSYS, [&] {
+    for (const bool stubborn : {false, true}) {
+      const int inheritable = dup2(STDERR_FILENO, 200);
+      const pid_t pid = StartShell((stubborn ? "trap '' TERM; " : "") + Ready() + "while :; do sleep 0.05; done");
+      close(inheritable);
+      AwaitReady();
+      std::filesystem::remove(directory_ + "/ready");
+      EXPECT_FALSE(std::filesystem::is_symlink("/proc/" + std::to_string(pid) + "/fd/200"));
+      const auto stopped = StopDaemon(pid_file(), "sh", stubborn ? 50 : 30'000);
+      ASSERT_TRUE(stopped.ok()) << stopped.status().ToString();
+      EXPECT_TRUE(stopped->was_running);
+      EXPECT_EQ(stopped->killed, stubborn);
+      EXPECT_NE(kill(pid, 0), 0);
+    }
+  });
 }
 
 TEST_F(LocalTest, ThatABinaryIsMissingIsReportedAtOnce) {
