@@ -20,6 +20,15 @@ struct alignas(TailDisk::kBlockBytes) AlignedTailBlock {
   std::array<char, TailDisk::kBlockBytes> bytes;
 };
 
+// Direct I/O refuses a block that is smaller than the disk's sectors. The page cache then fills in the rest.
+template <typename Call>
+ssize_t TransferTailBlocks(int fd, const Call& call) {
+  const ssize_t result = OutlastShortage(call);
+  if (result >= 0 || errno != EINVAL || fcntl(fd, F_SETFL, 0) != 0) return result;
+  errno = ENOSPC;  // for a short write
+  return OutlastShortage(call);
+}
+
 }  // namespace
 
 Status TailFile::Failure(const char* action) const {
@@ -40,8 +49,8 @@ Result<std::string> TailFile::ReadAll() {
   if (Id() == 0) return std::string();
   CAIRN_RETURN_IF_ERROR(Open(0));
   std::vector<AlignedTailBlock> blocks(Witness::kBlocks);
-  const ssize_t got =
-      OutlastShortage([&] { return pread(file_.fd(), blocks.data(), blocks.size() * kBlockBytes, 0); });
+  const ssize_t got = TransferTailBlocks(
+      file_.fd(), [&] { return pread(file_.fd(), blocks.data(), blocks.size() * kBlockBytes, 0); });
   if (got < 0) return Failure("read");
   return std::string(reinterpret_cast<const char*>(blocks.data()), static_cast<size_t>(got));
 }
@@ -59,11 +68,10 @@ Status TailFile::Write(uint64_t offset, std::string_view bytes) {
   std::vector<AlignedTailBlock> blocks(bytes.size() / kBlockBytes);
   std::memcpy(blocks.data(), bytes.data(), bytes.size());
   errno = ENOSPC;  // for a short write
-  return OutlastShortage([&] {
-           return pwrite(file_.fd(), blocks.data(), bytes.size(), static_cast<off_t>(offset));
-         }) == std::ssize(bytes)
-             ? Status::Ok()
-             : Failure("write");
+  const ssize_t written = TransferTailBlocks(file_.fd(), [&] {
+    return pwrite(file_.fd(), blocks.data(), bytes.size(), static_cast<off_t>(offset));
+  });
+  return written == std::ssize(bytes) ? Status::Ok() : Failure("write");
 }
 
 Status TailFile::Sync() { return fdatasync(file_.fd()) == 0 ? Status::Ok() : Failure("sync"); }
