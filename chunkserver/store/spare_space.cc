@@ -34,10 +34,14 @@ Status SpareSpace::Take() {
     if (error != EINTR) break;
     error = 0;
   }
+  // ZFS reports success without allocating anything.
+  if (struct stat stat {}; error == 0 && fstat(fd, &stat) == 0 && static_cast<uint64_t>(stat.st_blocks) * 512 < bytes_ / 2) error = EOPNOTSUPP;
   close(fd);
+  unsupported_ = error == EOPNOTSUPP;
   if (error != 0) unlink(path_.c_str());
-  if (error == EOPNOTSUPP) {
-    CAIRN_LOG(Info, "{}: this file system cannot set space aside; keep some of it free", path_);
+  if (unsupported_) {
+    CAIRN_LOG(Warning, "{}: this file system cannot set space aside, so deletes fail if others fill it: keep {} MiB of it free", path_,
+              (bytes_ >> 20) + 1);
   } else if (error != 0) {
     return ErrnoStatus(error, "allocate " + std::to_string(bytes_) + " bytes for " + path_);
   }

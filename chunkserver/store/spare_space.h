@@ -20,20 +20,21 @@ class SpareSpace {
  public:
   // bytes: how much is to be kept. Looks at what is there already.
   void Init(std::string path, uint64_t bytes);
-  // Allocates what is missing (its size stays 0). kNoSpace: there is no room. A file system that cannot allocate (EOPNOTSUPP) is asked no more, and
-  // nothing is missing on it.
+  // Allocates what is missing (its size stays 0). kNoSpace: there is no room. A file system that cannot allocate (such as ZFS) is asked no more, and
+  // nothing is missing or held on it.
   Status Take();
   // Gives the space to the file system; false: there is none to give.
   bool Give();
   // What is not held of what should be.
   uint64_t missing_bytes() const { return missing_bytes_.load(std::memory_order_relaxed); }
-  uint64_t held_bytes() const { return bytes_ - missing_bytes(); }
+  uint64_t held_bytes() const { return unsupported_ ? 0 : bytes_ - missing_bytes(); }
 
  private:
   std::mutex mu_;
   std::string path_;
   uint64_t bytes_ = 0;
   std::atomic<uint64_t> missing_bytes_{0};
+  std::atomic<bool> unsupported_{false};
 };
 
 }  // namespace cairn::chunkserver

@@ -2,7 +2,7 @@ cairn_library(cairn_store_testing
   SOURCES store_fixture.cc
   DEPS cairn_chunk_store GTest::gtest)
 cairn_test(store_test
-  SOURCES chunk_list_test.cc defragmenter_test.cc entry_cache_test.cc hot_extents_test.cc index_db_test.cc record_test.cc seen_chunks_test.cc sharing_test.cc store_basic_test.cc store_damage_test.cc store_directory_test.cc store_read_test.cc store_recovery_test.cc store_space_test.cc store_sync_test.cc
+  SOURCES chunk_list_test.cc defragmenter_test.cc entry_cache_test.cc hot_extents_test.cc index_db_test.cc record_test.cc seen_chunks_test.cc sharing_test.cc spare_space_test.cc store_basic_test.cc store_damage_test.cc store_directory_test.cc store_read_test.cc store_recovery_test.cc store_space_test.cc store_sync_test.cc
   DEPS cairn_store_testing
   TIMEOUT 900)
 cairn_test(store_model_test
