@@ -74,13 +74,16 @@ Result<bool> LogClient::Found(const LogState& seen, const proto::LogIdentity& id
   return reply.succeeded;
 }
 
-Result<bool> LogClient::Close(const LogState& seen, Uuid cluster, const proto::LogPosition& end) {
+Result<bool> LogClient::Close(const LogState& seen, Uuid cluster, const proto::LogPosition& end,
+                              const std::string& gave_way) {
   proto::LogIdentity identity;
   identity.set_cluster(cluster.ToString());
   identity.set_closed(true);
+  identity.set_gave_way(gave_way);
   *identity.mutable_previous() = end;
   KvTxn txn = IfLogUnchanged(keys_, seen);
-  txn.deletes = {SingleKey(keys_.Head()), SingleKey(keys_.Term()), keys_.Records(0), keys_.Members()};
+  txn.deletes = {SingleKey(keys_.Head()), SingleKey(keys_.Term()), keys_.Records(0), keys_.Members(),
+                 SingleKey(keys_.Claim())};
   txn.puts = {{keys_.Identity(), identity.SerializeAsString()}};
   CAIRN_ASSIGN_OR_RETURN(const KvReply reply, Txn(txn));
   return reply.succeeded;

@@ -50,7 +50,8 @@ class LogClient {
                      const proto::LogPosition& start);
   // Deletes the log and its members, if any, and leaves a closed identity. `end` is the position of the store
   // that goes on. False: `seen` is out of date, as it soon is while a master leads.
-  Result<bool> Close(const LogState& seen, Uuid cluster, const proto::LogPosition& end);
+  Result<bool> Close(const LogState& seen, Uuid cluster, const proto::LogPosition& end,
+                     const std::string& gave_way = "");
 
   Result<KvReply> Txn(const KvTxn& txn);
   // Whether etcd has reported that it is out of space since the last call.

@@ -1,6 +1,7 @@
 // The keys of one log in etcd. Values: proto/cairn/replicated_log.proto.
 //
 //   PREFIX/identity           LogIdentity
+//   PREFIX/claim              LogClaim
 //   PREFIX/term               LogTerm
 //   PREFIX/head               LogHead
 //   PREFIX/log/SEQUENCE.PART  LogRecord; 16 and 6 hexadecimal digits
@@ -25,6 +26,7 @@ class LogKeys {
 
   const std::string& prefix() const { return prefix_; }
   std::string Identity() const { return prefix_ + "identity"; }
+  std::string Claim() const { return prefix_ + "claim"; }
   std::string Term() const { return prefix_ + "term"; }
   std::string Head() const { return prefix_ + "head"; }
   std::string Member(const std::string& name) const { return prefix_ + "members/" + name; }

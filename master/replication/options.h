@@ -39,6 +39,7 @@ enum class LogRule : uint8_t {
   kHistoryIsCompacted,    // etcd's old revisions are discarded
   kNamesAreUnique,        // a second live master with the same name is refused
   kOnlyOwnIsFounded,      // a master that belongs to one cluster founds no log of another
+  kOnlyUnusedGivesWay,    // a cluster that had a file or server keeps its log against a claim
   // Synced tails (docs/design/synced-tails.md).
   kAllWitnessesConfirm,     // a majority does not commit a piece
   kNoCommitPastAGap,        // a batch goes to etcd together with the pieces before it
@@ -90,6 +91,8 @@ struct ReplicationOptions {
   std::string new_peer_secret;
   std::string new_admin_token;
   std::function<std::vector<ClusterMark>()> marks;  // optional
+
+  std::function<std::string()> key_id;  // optional; of the cluster key, and empty without one
 
   // Optional. While it gives a reason, this master follows the log but does not campaign.
   std::function<std::string()> unfit_to_lead;

@@ -30,6 +30,7 @@ struct ReplicationView {
   proto::LogPosition applied;  // of this store
   std::string leader;          // empty if none is known to be alive
   std::string leader_address;
+  bool gave_way = false;  // its store is of an unused cluster, which has given way to another
   bool uses_tails = false;
   std::string why_no_tails;               // only the leader knows
   std::vector<MemberView> members;        // by name, this master included

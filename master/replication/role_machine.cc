@@ -7,6 +7,7 @@
 
 #include "common/log.h"
 #include "common/peer_errors.h"
+#include "master/replication/giving_way.h"
 #include "master/replication/log_position.h"
 #include "master/replication/succession.h"
 #include "master/replication/witness.h"
@@ -121,6 +122,8 @@ void RoleMachine::StepAsLeader() {
     if (const auto successor = deps_.members.BestStandby(wanted_bytes); successor.ok())
       (void)deps_.log.Resign(*successor, "its disk is nearly full");
   }
+  if (ClaimToHonour(deps_.client, deps_.store, deps_.log.head().end().log_id()))
+    (void)deps_.log.Resign("", "another cluster has its key, and this one was never used");
   deps_.log.witness_list().Review(deps_.members.All(), *deps_.store.Latest());
   if (!deps_.log.ConfirmLeadership().ok()) return NoteEndOfTerm();
   view_.end = view_.applied = deps_.log.head().end();
@@ -166,6 +169,8 @@ Status RoleMachine::StepAsStandby() {
   const LogAdmission admission = AdmitWithMarks(store, *state, deps_.client.options());
   may_report_ = admission.action != kStayOut;
   NoteState(may_report_ ? *state : LogState());
+  view_.gave_way = !store.blank && HasGivenWay(deps_.store, *state);
+  if (admission.action == kStayOut) (void)ClaimLog(deps_.client, store, *state);  // the next step tries again
   switch (admission.action) {
     case kFollow:
       if (store.founding) CAIRN_RETURN_IF_ERROR(ConfirmFounding());
@@ -203,6 +208,7 @@ Status RoleMachine::Found(const StoreFacts& store, const LogState& state) {
   identity.set_cluster(store.cluster.ToString());
   identity.set_peer_secret(options.new_peer_secret);
   identity.set_admin_token(options.new_admin_token);
+  identity.set_gave_way(state.identity->gave_way());
   // Only the store that closed the preceding log is known to hold all of it, and may replace the others.
   if (store.left_log == state.identity->previous().SerializeAsString())
     *identity.mutable_previous() = state.identity->previous();
@@ -313,6 +319,10 @@ void RoleMachine::Campaign(const LogState& state) {
     if (ended.code() == StatusCode::kFailedPrecondition) return Become(MasterRole::kStandby, ended.message());
     if (!ended.ok()) return NoteEtcdError(ended);
     next_step_ns_ = sent_ns;
+    return;
+  }
+  if (const auto claim = ClaimToHonour(deps_.client, deps_.store, state.head->end().log_id())) {
+    if (const Status closed = GiveWay(deps_.client, state, *claim); !closed.ok()) NoteEtcdError(closed);
     return;
   }
   const Result<std::optional<proto::LogHead>> head = election_.Campaign(state);

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <utility>
 
@@ -47,6 +48,14 @@ std::vector<ClusterMark> ClusterMarks::Read() const {
     marks.push_back(std::move(mark));
   }
   return marks;
+}
+
+Status ClusterMarks::Forget(Uuid cluster) const {
+  for (const ClusterMark& mark : Read()) {
+    if (mark.cluster == cluster && ::unlink(mark.file.c_str()) != 0)
+      return ErrnoStatus(errno, "remove " + mark.file);
+  }
+  return Status::Ok();
 }
 
 void ClusterMarks::Remember(Uuid cluster) const {

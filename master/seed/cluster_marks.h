@@ -23,6 +23,8 @@ class ClusterMarks {
   std::vector<ClusterMark> Read() const;
   // This master holds that cluster's metadata. A failure is only logged, so that a full disk stops no start.
   void Remember(Uuid cluster) const;
+  // Removes the marks that name this cluster.
+  Status Forget(Uuid cluster) const;
 
  private:
   // The paths of the keys, present or not, beside which a mark counts.

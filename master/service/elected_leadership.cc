@@ -102,6 +102,7 @@ class ElectedLeadership final : public Leadership {
   void LogRole(const ReplicationView& view);
   void RememberCluster(MasterRole role);
   void AdoptToken(const std::string& token);
+  Status RetireUnusedStore();
   Status Seed(const ReplicationView& view);
   Status Lead(const ReplicationView& view);
   TermEnd ServeUntilEnd(ServingTerm& term);
@@ -176,6 +177,7 @@ Status ElectedLeadership::Open() {
   options_.new_admin_token = context_.options.admin_token;
   context_.authority->Follow(*store_);
   options_.marks = [this] { return marks_.Read(); };
+  options_.key_id = [this] { return context_.authority->key_id(); };
   options_.unfit_to_lead = [this] { return context_.authority->key_status().message(); };
   options_.sleep = [](int64_t nanos) { std::this_thread::sleep_for(std::chrono::nanoseconds(nanos)); };
   options_.run_aside = [this](std::function<void()> work) {
@@ -265,6 +267,7 @@ Status ElectedLeadership::RunRoles() {
     CAIRN_ASSIGN_OR_RETURN(const Replicator::Stepped step, replicator_->Step());
     next_ns = step.next_ns;
     const ReplicationView view = replicator_->View();
+    if (view.gave_way) return RetireUnusedStore();
     LogRole(view);
     RememberCluster(step.role);
     AdoptToken(view.identity.admin_token());
@@ -354,6 +357,21 @@ void ElectedLeadership::AdoptToken(const std::string& token) {
   if (const auto present = ReadAdminToken(file); present.ok() && *present == token) return;
   if (const Status status = ReplaceAdminToken(file, token); !status.ok())
     CAIRN_LOG(Warning, "{} works only at this master: {}", file, status.ToString());
+}
+
+// The process has that cluster's authority, so it must start anew.
+Status ElectedLeadership::RetireUnusedStore() {
+  const Uuid cluster = store_->cluster();
+  DetachStore();
+  store_.reset();
+  CAIRN_RETURN_IF_ERROR(marks_.Forget(cluster));
+  const std::string aside = settings_.store.directory + ".old-" + cluster.ToString();
+  if (rename(settings_.store.directory.c_str(), aside.c_str()) != 0)
+    return ErrnoStatus(errno, "create " + aside);
+  return {StatusCode::kUnavailable,
+          "this master had founded a cluster with another one's key, and has given way; "
+          "start it again to join that one (its empty store is now " +
+              aside + ")"};
 }
 
 Status ElectedLeadership::Seed(const ReplicationView& view) {

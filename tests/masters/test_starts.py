@@ -221,3 +221,20 @@ def test_commands_wait_for_a_master_that_has_no_metadata_yet(site):
     site.spawn("token", site.binaries / "cairn", "--master", site.masters, "token", "create", "--role=host")
     site.start_etcd()
     assert site.processes["token"].wait(60) == 0, site.log("token")
+
+
+def test_a_cluster_founded_with_a_copied_key_gives_way(site):
+    site.start("m1")
+    site.start_etcd()
+    await_files(site)
+    run("install", "-Dm600", "-t", site.directory / "m2", site.directory / "m1/cluster-key")
+    site.configure("m2", "secure = true", replicated=True)
+    site.start("m2")
+    site.wait_for("m2", lambda: at(site, "m2", "stat", "/").returncode == 0)
+    site.stop("m1")
+    site.configure("m1", replicated=True)
+    site.start("m1")
+    assert site.processes.pop("m2").wait(60) != 0 and "has given way" in site.log("m2")
+    site.start("m2")
+    site.wait_for_masters("m1", "m2")
+    await_files(site, "m2", ["stat"])

@@ -5,6 +5,7 @@
 
 #include <set>
 
+#include "master/state/records.h"
 #include "master/state/state_machine.h"
 #include "tests/replicated_log/log_group.h"
 #include "tests/replicated_log/tail_scenarios.h"
@@ -252,6 +253,37 @@ bool JoinedMasterAwaitsTheConversion(LogGroup& group) {
   return single.role == MasterRole::kLeader && joined.store->cluster() == cluster;
 }
 
+// Returns who leads after a single master has met the log that an empty one founded.
+bool SingleLeadsAfterEarlyFounding(LogGroup& group, const std::string& other_key, bool used) {
+  GroupMaster& single = group.Add();
+  GroupMaster& early = group.Add();
+  single.Edit([](MetaTxn* txn) { Initialize({}, txn); });
+  early.Edit([used](MetaTxn* txn) {
+    Initialize({}, txn);
+    proto::InodeRecord root = *LoadInode(*txn, kRootInode);
+    root.set_last_entry(used ? 1 : 0);
+    txn->Put(Family::kInodes, keys::Inode(kRootInode), root.SerializeAsString());
+  });
+  single.options.key_id = [] { return std::string("key"); };
+  early.options.key_id = [other_key] { return other_key; };
+  group.Start(early);
+  group.RunFor(5000);
+  EXPECT_EQ(early.role, MasterRole::kLeader);
+  group.Start(single);
+  group.RunFor(10'000);
+  EXPECT_NE(single.role == MasterRole::kLeader, early.role == MasterRole::kLeader);
+  return single.role == MasterRole::kLeader;
+}
+
+bool UsedClusterKeepsItsLog(LogGroup& group) { return !SingleLeadsAfterEarlyFounding(group, "key", true); }
+
+TEST(GivingWayTest, AnUnusedClusterGivesWayOnlyToItsOwnKey) {
+  for (const std::string key : {"key", "other", ""}) {
+    LogGroup group;
+    EXPECT_EQ(SingleLeadsAfterEarlyFounding(group, key, false), key == "key") << key;
+  }
+}
+
 struct RuleScenario {
   LogRule rule;
   const char* name;
@@ -306,6 +338,7 @@ constexpr RuleScenario kRuleScenarios[] = {
     // Two masters have one name.
     SCENARIO(kNamesAreUnique, SecondMasterWithOneNameExits),
     SCENARIO(kOnlyOwnIsFounded, JoinedMasterAwaitsTheConversion),
+    SCENARIO(kOnlyUnusedGivesWay, UsedClusterKeepsItsLog),
     SCENARIO(kAllWitnessesConfirm, DeafWitnessLacksNothing),
     SCENARIO(kNoCommitPastAGap, BatchForEtcdBringsEarlierPieces),
     SCENARIO(kSyncBeforeConfirming, PieceOutlastsPowerCut),
