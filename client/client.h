@@ -79,6 +79,8 @@ struct ClientOptions {
   // For a mount, whose kernel may drop an error or give it to another process: calls do not report earlier losses. The caller
   // does, from Client::LastLoss.
   bool caller_reports_losses = false;
+  // Among several identities, take an administrator's before a host's. Unlike as_administrator, root squash still applies.
+  bool prefers_admin_identity = false;
 };
 
 class ChangeFeed;    // client/feed/change_feed.h
@@ -170,6 +172,7 @@ struct ClientStats {
   uint64_t compression_saved_bytes = 0;  // by how much it shrank
   uint64_t unsynced_renames = 0;         // replaced a file although their source could not be synced
   uint64_t servers_up = 0;               // as the master last said
+  bool lacks_volumes = false;            // the identity did not see every volume when it connected
 };
 
 class Client {

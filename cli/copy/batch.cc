@@ -170,7 +170,7 @@ void CopyBatch::Verify() {
     for (const auto& [destination, origin] : copied_) {
       if (origin.tree == tree) files.push_back({origin.path, destination});
     }
-    if (const auto from = fresh.Open(text); from.ok()) {
+    if (const auto from = fresh.OpenSource(text); from.ok()) {
       VerifyCopies(context_, *from->tree, *to->tree, files, progress, &throttle_);
     } else {
       progress.Interject([&] { context_.Fail(from.status().WithContext("verify")); });

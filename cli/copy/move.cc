@@ -137,7 +137,9 @@ Status MoveAll(Context& context, const MoveOptions& options, const std::string& 
       OpenOperands(context, "mv", sessions, {.arguments = {destination_argument}, .literal = true});
   if (opened.empty()) return Status::Ok();  // reported
   ClusterPath destination = opened.front();
-  const std::vector<ClusterPath> sources = OpenOperands(context, "mv", sessions, options.operands);
+  std::vector<ClusterPath> sources = OpenOperands(context, "mv", sessions, options.operands);
+  destination.client = sessions.Widest(destination.client);
+  for (ClusterPath& source : sources) source.client = sessions.Widest(source.client);
   const bool several = sources.size() > 1 || options.operands.arguments.size() > 1;
   bool into = false;
   if (!options.no_target_directory) {

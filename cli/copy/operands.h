@@ -30,6 +30,8 @@ class CopyOperands {
       : context_(context), plain_is_cluster_(plain_is_cluster), sessions_(context) {}
 
   Result<CopyOperand> Open(const std::string& text);
+  // `stays`: the command neither changes nor removes it.
+  Result<CopyOperand> OpenSource(const std::string& text, bool stays = true);
   // Reports operands that fail as errors of `command`, and leaves them out.
   std::vector<CopyOperand> OpenSources(std::span<const std::string> texts, Globs globs,
                                        const std::string& command);
@@ -38,7 +40,7 @@ class CopyOperands {
   Context& context_;
   const bool plain_is_cluster_;
   Sessions sessions_;
-  std::map<std::string, std::unique_ptr<Tree>> trees_;
+  std::map<client::Client*, std::unique_ptr<Tree>> trees_;  // null: this machine
 };
 
 }  // namespace cairn::cli

@@ -225,6 +225,7 @@ void RunFind(Context& context, FindOptions options, const CLI::App& command) {
       ParseFindExpression(TakeFindExpression(options, command),
                           {{now.tv_sec, static_cast<uint32_t>(now.tv_nsec)}, modification_time});
   if (!expression.ok()) return context.Report(expression.status().WithContext("find"));
+  options.operands.reading = false;  // its output often goes on to a command that removes
   if (expression->deletes && command.count("--name") > 0 && options.name.empty()) {
     return context.FailWith(kExitUsage, "find: with an empty --name, -delete would remove everything");
   }

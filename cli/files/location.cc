@@ -3,6 +3,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <filesystem>
+
 #include "cli/core/config.h"
 #include "cli/core/keyring.h"
 #include "cli/files/job_control.h"
@@ -11,10 +13,60 @@
 
 namespace cairn::cli {
 
+namespace {
+
+// The entry of / below which the path stays, as far as its text tells. Empty if there is none.
+std::string TopEntryOf(const std::string& path) {
+  std::string top;
+  for (const std::string component : std::filesystem::path(path).relative_path()) {
+    if (component == "..") return "";
+    if (top.empty() && component != ".") top = component;
+  }
+  return top.find_first_of("*?[") == std::string::npos ? top : "";
+}
+
+}  // namespace
+
 Result<client::Client*> Sessions::Get(const Location& location) {
   auto& slot = open_[location.masters];
-  if (slot != nullptr) return slot.get();
+  if (slot == nullptr) {
+    CAIRN_ASSIGN_OR_RETURN(slot, Connect(location, false));
+  }
+  client::Client* const wide = Widened(location, *slot);
+  return wide != nullptr ? wide : slot.get();
+}
+
+client::Client* Sessions::Widened(const Location& location, client::Client& usual) {
+  if (acting_ != Acting::kUser || !context_.identity.empty()) return nullptr;
+  const std::string top = TopEntryOf(location.path);
+  if (top.empty() && !reading_) return nullptr;
+  if (const auto known = wide_.find(location.masters); known != wide_.end()) return known->second.get();
+  if (!usual.Stats().lacks_volumes) return nullptr;
+  const auto find = [&](client::Client& client) { return client::ResolvePath(client, CurrentCaller(), "/" + top, false); };
+  if (!top.empty() && find(usual).code() != StatusCode::kNotFound) return nullptr;
+  auto wide = Connect(location, true);
+  if (!wide.ok() || (*wide)->Stats().lacks_volumes) return (wide_[location.masters] = nullptr).get();
+  return top.empty() || find(**wide).ok() ? (wide_[location.masters] = *std::move(wide)).get() : nullptr;
+}
+
+client::Client* Sessions::Widest(client::Client* client) const {
+  for (const auto& [masters, wide] : wide_) {
+    if (wide != nullptr && open_.at(masters).get() == client) return wide.get();
+  }
+  return client;
+}
+
+void Sessions::WarnOfLackedVolumes(const Location& location, client::Client& client) {
+  const std::filesystem::path normal = std::filesystem::path(location.path).lexically_normal();
+  if (warned_ || !TopEntryOf(normal).empty()) return;
+  const client::ClientStats stats = client.Stats();
+  warned_ = stats.lacks_volumes;
+  if (warned_) WarnTo(*context_.err)("the identity " + stats.identity + " has no grant for some volumes, which are left out");
+}
+
+Result<std::shared_ptr<client::Client>> Sessions::Connect(const Location& location, bool prefers_admin) {
   client::ClientOptions options;
+  options.prefers_admin_identity = prefers_admin;
   client::GrowWithCores(&options);
   options.identity = context_.identity;
   options.compress = context_.compress;
@@ -31,8 +83,7 @@ Result<client::Client*> Sessions::Get(const Location& location) {
     if (token.ok()) options.admin_token = *token;
   }
   CAIRN_ASSIGN_OR_RETURN(auto client, context_.connect(options));
-  slot = UnderJobControl(std::move(client));
-  return slot.get();
+  return UnderJobControl(std::move(client));
 }
 
 client::Caller CurrentCaller() {

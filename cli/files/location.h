@@ -31,12 +31,28 @@ class Sessions {
 
   explicit Sessions(Context& context, Acting acting = Acting::kUser) : context_(context), acting_(acting) {}
   // The session with the cluster of `location`, opened at first use.
+  //
+  // If the usual identity lacks volumes and there is also an administrator's, as on a master's machine, that one
+  // serves paths in those volumes, and from then on the command's other paths. A path that can lead to all
+  // volumes, such as / or '/*', gets it only while the command is reading.
   Result<client::Client*> Get(const Location& location);
+  // Whether the paths that follow are only read.
+  void set_reading(bool reading) { reading_ = reading; }
+  // The session with that cluster that sees most, among those opened so far. For paths that must share one.
+  client::Client* Widest(client::Client* client) const;
+  // Once per command, if `location` spans volumes that `client` does not see.
+  void WarnOfLackedVolumes(const Location& location, client::Client& client);
 
  private:
+  Result<std::shared_ptr<client::Client>> Connect(const Location& location, bool prefers_admin);
+  client::Client* Widened(const Location& location, client::Client& usual);
+
   Context& context_;
   const Acting acting_;
   std::map<std::string, std::shared_ptr<client::Client>> open_;
+  std::map<std::string, std::shared_ptr<client::Client>> wide_;  // null: no identity sees more
+  bool reading_ = false;
+  bool warned_ = false;
 };
 
 // Who runs this command, with its groups.

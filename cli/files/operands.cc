@@ -56,7 +56,7 @@ void WarnOfMountPath(Context& context, const std::vector<std::string>& arguments
 }  // namespace
 
 CLI::Option* AddPathsToRead(CLI::App& command, Operands& operands) {
-  operands = {.arguments = {"/"}, .brackets_alone = true};
+  operands = {.arguments = {"/"}, .brackets_alone = true, .reading = true};
   return AddPathsOption(command, operands)
       ->description("Paths of the cluster, or quoted patterns (default: /)");
 }
@@ -70,6 +70,7 @@ std::vector<ClusterPath> OpenOperands(Context& context, const char* command, Ses
                                       const Operands& operands) {
   const client::InterruptScope scope(Interrupted);
   WarnOfMountPath(context, operands.arguments);
+  sessions.set_reading(operands.reading);
   std::vector<ClusterPath> paths;
   for (const std::string& argument : operands.arguments) {
     const Status status = Interrupted() ? Status(StatusCode::kInterrupted, "interrupted")

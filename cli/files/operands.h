@@ -23,6 +23,7 @@ struct Operands {
   // Whether a pattern may consist of brackets alone. Commands that change files ask for --glob first: a
   // repeated `rm -f '/report[1]'` must not remove /report1.
   bool brackets_alone = false;
+  bool reading = false;  // see Sessions::Get
 };
 
 // Both add the positional option, which they return, and the flags for patterns. Reading defaults to "/".

@@ -47,12 +47,17 @@ void PrintRsyncStats(const Context& context, const RsyncRun& run, const ChangeCo
 
 // The destination comes last.
 Result<std::vector<CopyOperand>> OpenRsyncPaths(const Context& context, CopyOperands& operands,
-                                                const std::vector<std::string>& paths) {
+                                                const std::vector<std::string>& paths, bool sources_stay) {
+  // A later source can bring the session that the earlier ones must share.
+  for (size_t i = 1; i + 1 < paths.size(); ++i)
+    CAIRN_RETURN_IF_ERROR(operands.OpenSource(paths[i], sources_stay).status());
   std::vector<CopyOperand> opened;
   for (const std::string& path : paths) {
     if (opened.size() > 1 && opened.back().tree != opened.front().tree)
       return Status(StatusCode::kInvalidArgument, "the sources must all be local, or all in one cluster");
-    CAIRN_ASSIGN_OR_RETURN(opened.emplace_back(), operands.Open(path));
+    CAIRN_ASSIGN_OR_RETURN(opened.emplace_back(), &path == &paths.back()
+                                                      ? operands.Open(path)
+                                                      : operands.OpenSource(path, sources_stay));
     CAIRN_RETURN_IF_ERROR(CheckNamesNoHost(opened.back(), *context.err));
   }
   if (!opened.front().location.cluster && !opened.back().location.cluster)
@@ -66,7 +71,8 @@ Status RunRsync(Context& context, RsyncArguments& arguments) {
   const RsyncOptions& options = arguments.options;
   CopyOperands trees(context, false);
   const client::InterruptScope scope(CopyInterrupted);
-  CAIRN_ASSIGN_OR_RETURN(std::vector<CopyOperand> sources, OpenRsyncPaths(context, trees, arguments.paths));
+  CAIRN_ASSIGN_OR_RETURN(std::vector<CopyOperand> sources,
+                         OpenRsyncPaths(context, trees, arguments.paths, !options.removes_sources));
   const CopyOperand to = sources.back();
   sources.pop_back();
   if (auto& backup = arguments.options.backup; backup && backup->directory.starts_with("cairn:")) {

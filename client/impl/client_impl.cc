@@ -193,6 +193,7 @@ ClientStats ClientImpl::Stats() {
     }
   }
   stats.state = session_.State();
+  stats.lacks_volumes = session_.rights().lacks_volumes();
   stats.leader = session_.leader();
   const proto::MasterDirectory directory = session_.directory();
   stats.leader_epoch = directory.epoch();

@@ -99,7 +99,7 @@ Result<ClientParts> ProductionParts(const ClientOptions& options, const Clock* c
   parts.options = options;
   if (parts.options.name.empty()) parts.options.name = DefaultName();
   parts.host_id = HostIdentity();
-  const auto purpose = options.as_administrator ? identity::Purpose::kAdministration
+  const auto purpose = options.as_administrator || options.prefers_admin_identity ? identity::Purpose::kAdministration
                        : options.as_gateway     ? identity::Purpose::kGateway
                                                 : identity::Purpose::kFiles;
   CAIRN_ASSIGN_OR_RETURN(path->keyring,

@@ -24,6 +24,7 @@ class SessionRights {
     pinned_ = reply.has_pinned();
     administrator_ = reply.administrator();
     partly_read_only_ = reply.partly_read_only();
+    lacks_volumes_ = reply.lacks_volumes();
     squash_root_ = reply.squash_root();
     takes_capabilities_ = Features::SharedWith(reply.features()).Has(Feature::kCapabilities);
   }
@@ -45,7 +46,10 @@ class SessionRights {
     return caller.uid != user_.uid;
   }
 
+  bool lacks_volumes() const { return lacks_volumes_; }
+
  private:
+  std::atomic<bool> lacks_volumes_{false};
   std::atomic<bool> pinned_{false};
   std::atomic<bool> administrator_{false};
   std::atomic<bool> partly_read_only_{false};

@@ -17,6 +17,7 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
+#include "master/state/tenants/volumes.h"
 
 namespace cairn::master {
 namespace {
@@ -39,6 +40,12 @@ bool SeesWhatItCannotChange(const Rights& rights) {
   return rights.admin != proto::ADMIN_NONE || rights.all_volumes == proto::ACCESS_READ ||
          std::ranges::any_of(rights.volumes,
                              [](const auto& grant) { return grant.second == proto::ACCESS_READ; });
+}
+
+bool LacksVolumes(const MetaReader& meta, const Rights& rights) {
+  if (rights.admin >= proto::ADMIN_VIEW || rights.all_volumes != proto::ACCESS_NONE) return false;
+  const auto lacks = [&](uint64_t volume) { return rights.To(volume) == proto::ACCESS_NONE; };
+  return lacks(0) || std::ranges::any_of(AllVolumes(meta), lacks, &proto::VolumeRecord::id);
 }
 
 }  // namespace
@@ -106,6 +113,7 @@ void SessionAccess::Bind(Session& session, const security::Principal& peer, cons
   if (session.administrator) reply->clear_squash_root();
   if (session.rights.pinned) *reply->mutable_pinned() = *session.rights.pinned;
   reply->set_partly_read_only(SeesWhatItCannotChange(session.rights));
+  reply->set_lacks_volumes(LacksVolumes(deps_.meta, session.rights));
 }
 
 Result<Rights> SessionAccess::PresentRights(const Session& session) const {
