@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 #include <csignal>
 #include <cstring>
 #include <fstream>
@@ -66,6 +67,13 @@ bool WaitForChild(pid_t pid, int timeout_ms, int* status) {
     } while (ready < 0 && errno == EINTR);
     ended = ready > 0;
     close(pidfd);
+  } else {  // before Linux 5.3
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms);
+    siginfo_t info{};
+    while (waitid(P_PID, pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == 0 && ended) {
+      ended = timeout_ms < 0 || std::chrono::steady_clock::now() < deadline;
+      usleep(2000);
+    }
   }
   if (!ended) {
     kill(pid, SIGKILL);
@@ -179,7 +187,10 @@ Result<MountState> ProbeMount(const std::string& path, int timeout_ms) {
   const pid_t pid = fork();
   if (pid < 0) return ErrnoStatus(errno, "fork");
   if (pid == 0) {
-    close_range(0, ~0U, 0);  // stuck in a mount that hangs, it would keep the caller's pipes open
+    // Stuck in a mount that hangs, it would keep the caller's pipes open. The loop is for Linux before 5.9.
+    if (close_range(0, ~0U, 0) != 0) {
+      for (int fd = 0; fd < FD_SETSIZE; ++fd) close(fd);
+    }
     struct statvfs info {};
     if (statvfs(path.c_str(), &info) == 0) _exit(0);
     _exit(errno == ENOTCONN || errno == ECONNABORTED ? 1 : 2);
