@@ -13,9 +13,10 @@ cairn_library(cairn_cli_machine
           machine/changes.cc machine/checks.cc machine/cluster_link.cc machine/config_edits.cc machine/credentials.cc machine/disks.cc
           machine/master_plan.cc machine/master_role.cc machine/mounts.cc machine/network.cc machine/services.cc machine/set_up.cc
           machine/sync.cc core/system.cc machine/commands.cc machine/registry_commands.cc
+          machine/extras.cc machine/restart_command.cc machine/restart_parts.cc machine/restart_plan.cc
           machine/former_machines.cc machine/hanging_mounts.cc machine/recover.cc machine/recovery_facts.cc machine/recovery_steps.cc
           local/recover.cc recovery/recovery_plan.cc recovery/recovery_report.cc recovery/source_finder.cc
-  DEPS cairn_cli_local OpenSSL::Crypto nlohmann_json::nlohmann_json)
+  DEPS cairn_cli_local cairn_version OpenSSL::Crypto nlohmann_json::nlohmann_json)
 cairn_cold_code(cairn_cli_machine)
 
 # Command families (each parses its own options). The client and OpenSSL do the work on file data.

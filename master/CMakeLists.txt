@@ -80,7 +80,7 @@ target_sources(cairn_master_core PRIVATE health/token_findings.cc health/capacit
 target_sources(cairn_master_core PRIVATE gc/early_purge.cc rebalance/readmissions.cc)
 target_sources(cairn_master_core PRIVATE admin/impact_count.cc rebalance/balance_loop.cc rebalance/goal_survey.cc)
 target_sources(cairn_master_core PRIVATE machines/machine_enrolment.cc machines/machine_registry.cc machines/machine_removal.cc
-  machines/machine_requests.cc machines/machine_status.cc machines/master_machines.cc)
+  machines/machine_requests.cc machines/machine_status.cc machines/master_machines.cc machines/restart_orders.cc)
 target_sources(cairn_master_core PRIVATE copies/change_journal.cc copies/copy_keeper.cc copies/copy_plan.cc copies/copy_restore.cc
   copies/copy_sender.cc copies/copy_status.cc copies/piece_format.cc copies/piece_reader.cc)
 target_link_libraries(cairn_master_core PRIVATE PkgConfig::libzstd)

@@ -76,10 +76,10 @@ Status EditConfigText(const std::string& file, const std::string& key,
 
 Status CheckDaemonConfig(const std::string& file, const std::string& text) {
   constexpr int64_t kCheckMs = 60'000;
-  if (file != kMasterConf && file != kChunkserverConf) return Status::Ok();
+  if (file != kMasterConf && file != kChunkserverConf && file != kGatewayConf) return Status::Ok();
   const std::string input = "/proc/self/fd/0";
-  std::vector<std::string> command{file == kMasterConf ? "cairn-master" : "cairn-chunkserver",
-                                   "--check-config", "--config", input};
+  std::vector<std::string> command{"cairn-" + file.substr(0, file.find('.')), "--check-config", "--config",
+                                   input};
   if (file == kMasterConf) command.insert(command.end(), {"--data", kMasterDirectory});
   CAIRN_ASSIGN_OR_RETURN(ProgramResult result, RunProgram(command, kCheckMs, text));
   if (result.exit_code == 0) return Status::Ok();

@@ -14,6 +14,7 @@
 #include "cli/machine/config_edits.h"
 #include "cli/machine/credentials.h"
 #include "cli/machine/disks.h"
+#include "cli/machine/extras.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_plan.h"
 #include "cli/machine/master_role.h"
@@ -52,6 +53,11 @@ std::string RoughDuration(int64_t seconds) {
 Status CheckRoot() {
   return geteuid() == 0 ? Status::Ok()
                         : Status(StatusCode::kAccessDenied, "this needs root; run it with sudo");
+}
+
+std::string NeedsMachineTimeout(const std::string& text) {
+  const double seconds = std::strtod(text.c_str(), nullptr);
+  return seconds > 0 && seconds <= 86'400 ? "" : "it must be above 0 and at most a day";
 }
 
 Status CheckSystemd() {
@@ -97,6 +103,10 @@ void MachineChecks::OfThisMachine(const std::string& cluster) {
     if (access("/dev/fuse", F_OK) != 0)
       Refuse("a mount needs /dev/fuse; run `modprobe fuse`, or give it to this container");
   }
+  if (plan_.roles.gateway() && Note(CheckProgramOfPackage("cairn-s3", "cairn-s3")))
+    Note(ServiceUser().status());
+  if (plan_.metrics && !server && !plan_.roles.gateway())
+    Refuse("--metrics is for a master, chunkserver or gateway; for a mount, see `man cairn-mount`");
   const bool systemd = Note(CheckSystemd());
   if (!root) return;  // the rest would mistake what it may not read
   if (systemd) OfServices();
@@ -141,12 +151,31 @@ void MachineChecks::OfServices() {
     Note(OfUnit(kChunkserverService, "cairn-server"));
     Note(OfDaemonConfig(kChunkserverConf, identity::kMachineChunkserverPort, *chunkserver));
   }
+  if (plan_.roles.gateway()) Note(OfGateway());
+  if (plan_.roles.master()) Note(OfNewPort(kMasterConf, "metrics-address", kMasterMetricsPort));
+  if (plan_.roles.chunkserver())
+    Note(OfNewPort(kChunkserverConf, "metrics-address", kChunkserverMetricsPort));
   if (!plan_.roles.master()) return;
   for (const char* unit : {kMasterService, kEtcdService}) Note(OfUnit(unit, "cairn-server"));
   Note(OfDaemonConfig(kMasterConf, identity::kMachineMasterPort, *master));
   for (const uint16_t port : {identity::kMachineEtcdPeerPort, identity::kMachineEtcdPort}) {
     if (*etcd) Note(CheckPortIsFree(ListenAddressFor(plan_.host, port), "etcd"));
   }
+}
+
+Status MachineChecks::OfNewPort(const std::string& file, const std::string& key, uint16_t port) {
+  const bool metrics = key == "metrics-address";
+  CAIRN_ASSIGN_OR_RETURN(const auto present, changes_.Configured(file, key));
+  if (present || (metrics && !ServesMetrics(changes_.state(), plan_))) return Status::Ok();
+  return CheckPortIsFree(ListenAddressFor(plan_.host, port),
+                         metrics ? "the metrics endpoint" : "the S3 gateway");
+}
+
+Status MachineChecks::OfGateway() {
+  Note(OfUnit(kGatewayService, "cairn-s3"));
+  CAIRN_ASSIGN_OR_RETURN(const bool stopped, OfService(kGatewayService, changes_.state().roles().gateway()));
+  if (stopped) Note(OfNewPort(kGatewayConf, "listen", kGatewayPort));
+  return OfNewPort(kGatewayConf, "metrics-address", kGatewayMetricsPort);
 }
 
 Status MachineChecks::OfDaemonConfig(const std::string& file, uint16_t port, bool stopped) {

@@ -13,6 +13,8 @@ namespace cairn::cli {
 
 Status CheckRoot();
 Status CheckSystemd();
+// For the command line: what is wrong with this --timeout in seconds.
+std::string NeedsMachineTimeout(const std::string& text);
 
 class MachineChecks {
  public:
@@ -37,6 +39,8 @@ class MachineChecks {
   // Returns whether its ports should be free.
   Result<bool> OfService(const std::string& unit, bool ours);
   void OfServices();
+  Status OfNewPort(const std::string& file, const std::string& key, uint16_t port);
+  Status OfGateway();
   Status OfDaemonConfig(const std::string& file, uint16_t port, bool stopped);
   Status OfMasterData();
   Status OfIdentities();

@@ -21,6 +21,7 @@
 #include "cli/machine/layout.h"
 #include "cli/machine/recover.h"
 #include "cli/machine/registry_commands.h"
+#include "cli/machine/restart_command.h"
 #include "cli/machine/set_up.h"
 #include "cli/machine/sync.h"
 #include "common/escape.h"
@@ -325,6 +326,9 @@ void AddMachinePlanOptions(CLI::App& command, MachinePlan& plan) {
   add("--zone", plan.zone, "ZONE", "The chunkserver's zone, for placement");
   add("--backup-dir", plan.backup_directory, "DIR",
       "For a master's hourly backups (default: /var/backups/cairn)");
+  command.add_flag("--metrics", plan.metrics,
+                   "Serve metrics for Prometheus, without a login, on ports 9401, 9411 and 9431");
+  command.add_flag("--s3", plan.gateway, "Run an S3 gateway on port 9420");
 }
 
 void AddRecoverOptions(CLI::App& command, RecoverFlags& flags) {
@@ -359,10 +363,7 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
     command->add_option("--timeout", flags->timeout_seconds, "Give up waiting after this long (default: 5m)")
         ->type_name("TIME")
         ->transform(DurationIn(1000))
-        ->check([](const std::string& text) {
-          const double seconds = std::strtod(text.c_str(), nullptr);
-          return seconds > 0 && seconds <= 86'400 ? "" : "it must be above 0 and at most a day";
-        });
+        ->check(NeedsMachineTimeout);
     command->add_flag("--dry-run", flags->dry_run, "Check and show the steps, but change nothing");
     command->add_flag("--json", context.json, "Print JSON");
     command->callback([&context, flags, run, sets_up] {
@@ -381,6 +382,7 @@ void RegisterMachineCommands(CLI::App& app, Context& context) {
                          "Bring back a cluster that has lost etcd or masters, from the newest metadata left"),
                     flags->recover);
   RegisterMachineRegistryCommands(*machine, context);
+  RegisterMachineRestart(*machine, context);
   add("leave", &MachineCommand::Leave, "Take this machine out of its cluster, and keep its data")
       ->add_flag("--force", flags->force,
                  "Also with replicas on it, without an answer of the cluster, or as its only master");

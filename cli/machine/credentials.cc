@@ -79,6 +79,7 @@ Status FetchMachineIdentities(MachineChanges& changes) {
     CAIRN_ASSIGN_OR_RETURN(const bool present, HasMachineIdentity(changes, role));
     if (present) continue;
     if (role == proto::ROLE_CHUNKSERVER) CAIRN_RETURN_IF_ERROR(changes.Begin(kRestartChunkserverMark));
+    if (role == proto::ROLE_GATEWAY) CAIRN_RETURN_IF_ERROR(changes.Begin(kRestartGatewayMark));
     CAIRN_RETURN_IF_ERROR(changes.Step(
         role == proto::ROLE_MASTER ? "fetch the cluster key"
                                    : "get the identity " + EnrolledIdentityName(changes.state(), role),
@@ -88,7 +89,8 @@ Status FetchMachineIdentities(MachineChanges& changes) {
 }
 
 Status RetireMachineIdentities(MachineChanges& changes) {
-  for (const proto::Role role : {proto::ROLE_ADMIN, proto::ROLE_CHUNKSERVER, proto::ROLE_HOST}) {
+  for (const proto::Role role :
+       {proto::ROLE_ADMIN, proto::ROLE_CHUNKSERVER, proto::ROLE_HOST, proto::ROLE_GATEWAY}) {
     const std::filesystem::path directory = MachineIdentityDirectory(changes.state(), role);
     CAIRN_ASSIGN_OR_RETURN(const bool exists, PathExists(directory));
     const auto own = ReadMachineIdentity(changes.state(), role);

@@ -13,6 +13,7 @@ namespace cairn::cli {
 inline constexpr char kConfigDirectory[] = "/etc/cairn/";
 inline constexpr char kMasterConf[] = "master.conf";
 inline constexpr char kChunkserverConf[] = "chunkserver.conf";
+inline constexpr char kGatewayConf[] = "s3.conf";
 inline constexpr char kClientConf[] = "cairn.conf";
 inline constexpr char kFstabFile[] = "/etc/fstab";
 inline constexpr char kServerDirectory[] = "/var/lib/cairn";
@@ -27,6 +28,7 @@ inline constexpr char kRecoveryFile[] = "/etc/cairn/recovery.json";
 inline constexpr char kMasterService[] = "cairn-master.service";
 inline constexpr char kEtcdService[] = "cairn-etcd.service";
 inline constexpr char kChunkserverService[] = "cairn-chunkserver.service";
+inline constexpr char kGatewayService[] = "cairn-s3.service";
 inline constexpr char kSyncTimer[] = "cairn-sync.timer";
 inline constexpr char kMasterSyncTimer[] = "cairn-sync-master.timer";
 
@@ -43,6 +45,7 @@ inline constexpr char kReloadDisksMark[] = "host:reload-disks";
 inline constexpr char kRestartChunkserverMark[] = "host:restart-chunkserver";
 inline constexpr char kRestartMasterMark[] = "host:restart-master";
 inline constexpr char kRestartEtcdMark[] = "host:restart-etcd";
+inline constexpr char kRestartGatewayMark[] = "host:restart-gateway";
 inline constexpr char kRemountMark[] = "host:remount";
 
 // An entry is "FILE KEY". The keys of fstab are mount points, and their values the sources.

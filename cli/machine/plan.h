@@ -16,6 +16,8 @@ struct MachinePlan {
   bool init = false;
   bool adopt = false;
   bool awaits_store = false;  // a recovery has yet to bring the metadata and key that are to be adopted
+  bool metrics = false;
+  bool gateway = false;
   std::string name;
   std::string host;
   std::string rack;

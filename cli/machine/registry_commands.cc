@@ -49,9 +49,11 @@ Result<proto::MachineRoles> ParseInvitedRoles(const RegistryArguments& given) {
       roles.set_chunkserver(true);
     } else if (role == "client") {
       roles.set_client(true);
+    } else if (role == "gateway") {
+      roles.set_gateway(true);
     } else {
       return Status(StatusCode::kInvalidArgument,
-                    "--role takes master, chunkserver and client, not " + QuoteInput(text));
+                    "--role takes master, chunkserver, client and gateway, not " + QuoteInput(text));
     }
   }
   return roles;
@@ -176,7 +178,8 @@ Status RunMachineRemove(const Context& context, const RegistryArguments& given) 
 void AddInvitationOptions(CLI::App& invite, RegistryArguments& given) {
   invite
       .add_option("--role", given.roles,
-                  "Some of master, chunkserver and client, separated by commas (default: chunkserver,client; "
+                  "Some of master, chunkserver, client and gateway, separated by commas (default: "
+                  "chunkserver,client; "
                   "with --volume or --read-only: client)")
       ->delimiter(',')
       ->check(NeedsValue);
@@ -188,10 +191,11 @@ void AddInvitationOptions(CLI::App& invite, RegistryArguments& given) {
   invite.add_option("--expires", given.token.expires, "How long the token can be used (default: 1h)");
   invite
       .add_option("--volume", given.token.volumes,
-                  "Clients: NAME or NAME:ro (repeatable; default: /, the root volume)")
+                  "Clients and gateways: NAME or NAME:ro (repeatable; default: /, the root volume)")
       ->check(NeedsValue);
-  invite.add_flag("--all-volumes", given.token.all_volumes, "Clients: every volume, also later ones");
-  invite.add_flag("--read-only", given.token.read_only, "Clients: no changes in any volume");
+  invite.add_flag("--all-volumes", given.token.all_volumes,
+                  "Clients and gateways: every volume, also later ones");
+  invite.add_flag("--read-only", given.token.read_only, "Clients and gateways: no changes in any volume");
 }
 
 }  // namespace
@@ -204,7 +208,7 @@ Result<proto::SecurityResponse> InviteMachine(const Context& context, const std:
 }
 
 std::string MachineJoinCommand(const std::string& token, const proto::MachineRoles& roles) {
-  const std::string command = "sudo cairn machine join " + token;
+  const std::string command = "sudo cairn machine join " + token + (roles.gateway() ? " --s3" : "");
   if (roles.chunkserver()) return command + " --disk DIR";
   return roles.client() ? command + " --mount /mnt/cairn" : command;
 }

@@ -12,6 +12,7 @@
 
 #include "cli/machine/config_edits.h"
 #include "cli/machine/disks.h"
+#include "cli/machine/extras.h"
 #include "cli/machine/hanging_mounts.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
@@ -44,18 +45,6 @@ Status GiveToServiceUser(MachineChanges& changes, const HeldDirectory& directory
   if (owned) return Status::Ok();
   return changes.Step("give " + directory.path() + " to the user cairn",
                       [&] { return directory.GiveTo(user); });
-}
-
-Status TellUnitIfPending(MachineChanges& changes, const std::string& verb, const std::string& unit,
-                         const std::string& mark) {
-  if (!changes.Pending(mark)) return Status::Ok();
-  CAIRN_ASSIGN_OR_RETURN(const UnitState state, changes.StateOf(unit));
-  if (state == UnitState::kStopped) return changes.Finish(mark);
-  const std::string action = state == UnitState::kRunning ? verb : "restart";
-  return changes.Step(action + " " + unit, [&] {
-    CAIRN_RETURN_IF_ERROR(Systemctl({action, unit}).status());
-    return changes.Finish(mark);
-  });
 }
 
 Status PrepareBackupDirectory(MachineChanges& changes, std::string path) {
@@ -200,6 +189,18 @@ Status RestoreFileIfLost(MachineChanges& changes, const std::string& file, const
 
 }  // namespace
 
+Status TellUnitIfPending(MachineChanges& changes, const std::string& verb, const std::string& unit,
+                         const std::string& mark) {
+  if (!changes.Pending(mark)) return Status::Ok();
+  CAIRN_ASSIGN_OR_RETURN(const UnitState state, changes.StateOf(unit));
+  if (state == UnitState::kStopped) return changes.Finish(mark);
+  const std::string action = state == UnitState::kRunning ? verb : "restart";
+  return changes.Step(action + " " + unit, [&] {
+    CAIRN_RETURN_IF_ERROR(Systemctl({action, unit}).status());
+    return changes.Finish(mark);
+  });
+}
+
 Status CheckMasterSettingsKept(MachineChanges& changes) {
   CAIRN_ASSIGN_OR_RETURN(const bool lost, SettingsAreLost(changes, kMasterConf));
   if (!lost) return Status::Ok();
@@ -244,6 +245,7 @@ Status ReloadUnitsIfPending(MachineChanges& changes) {
 
 Status ConfigureMasterService(MachineChanges& changes, const MachinePlan& plan) {
   ConfigValues values = AddressSettings(plan, identity::kMachineMasterPort);
+  AddMetricsSetting(changes.state(), plan, kMasterMetricsPort, values);
   values.emplace_back("secure", "true");
   values.emplace_back("name", ConfigString(plan.name));
   CAIRN_ASSIGN_OR_RETURN(const auto backups, changes.Configured(kMasterConf, "backup-dir"));
@@ -277,6 +279,7 @@ std::vector<uint32_t> ServersOfDisks(const std::vector<std::string>& disks) {
 Status SetUpChunkserver(MachineChanges& changes, const MachinePlan& plan, const proto::MachineView& view) {
   CAIRN_RETURN_IF_ERROR(ConfigureDisks(changes, plan, view));
   ConfigValues values = AddressSettings(plan, identity::kMachineChunkserverPort);
+  AddMetricsSetting(changes.state(), plan, kChunkserverMetricsPort, values);
   values.emplace_back("host-name", ConfigString(plan.name));
   for (const auto& [key, given] : ConfigValues{{"rack", plan.rack}, {"zone", plan.zone}}) {
     if (given.empty()) continue;

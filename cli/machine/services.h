@@ -12,6 +12,9 @@
 
 namespace cairn::cli {
 
+// Restarts or reloads a unit that is not stopped, if `mark` is pending.
+Status TellUnitIfPending(MachineChanges& changes, const std::string& verb, const std::string& unit,
+                         const std::string& mark);
 // Fails if master.conf is gone, or is the package's example again, as after a purge.
 Status CheckMasterSettingsKept(MachineChanges& changes);
 // Puts what set-up wrote back into such files, and renews etcd's certificate. Call it before the next three.

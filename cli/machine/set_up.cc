@@ -13,6 +13,7 @@
 #include "cli/machine/cluster_link.h"
 #include "cli/machine/credentials.h"
 #include "cli/machine/disks.h"
+#include "cli/machine/extras.h"
 #include "cli/machine/former_machines.h"
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
@@ -82,6 +83,7 @@ void AcceptMasterAddresses(MachineChanges& changes, const proto::MachineView& vi
   if (!same && !changes.Pending(kEnrolMark) && !changes.dry_run() && !AskCluster(state, {}).ok()) {
     if (state.roles().chunkserver()) state.add_pending(kRestartChunkserverMark);
     if (state.roles().client()) state.add_pending(kRemountMark);
+    if (state.roles().gateway()) state.add_pending(kRestartGatewayMark);
   }
   *state.mutable_master_addresses() = view.master_addresses();
 }
@@ -247,6 +249,7 @@ class MachineSetUp {
     plan_.roles.set_master(plan_.init || TokenAllows(proto::ROLE_MASTER));
     plan_.roles.set_chunkserver(!plan_.disks.empty());
     plan_.roles.set_client(!plan_.mount_point.empty());
+    plan_.roles.set_gateway(plan_.gateway);
     plan_.roles.MergeFrom(held_);
     if (standing_ != Standing::kRemoved) {
       plan_.roles.MergeFrom(state_.roles());
@@ -269,12 +272,17 @@ class MachineSetUp {
       lacking.emplace_back("chunkserver (--disk)");
     if (plan_.roles.client() && !held_.client() && !TokenAllows(proto::ROLE_HOST))
       lacking.emplace_back("client (--mount)");
+    if (plan_.roles.gateway() && !held_.gateway() && !plan_.roles.master() &&
+        !TokenAllows(proto::ROLE_GATEWAY))
+      lacking.emplace_back("gateway (--s3)");
     const auto wanted = identity::MachineRoleNames(plan_.roles);
     if (token_.machine_roles().empty() && !token_.secret().empty()) {
       checks_.Refuse("this token is for `cairn join`; get one from `cairn machine invite`");
     } else if (wanted.empty()) {
       checks_.Refuse(TokenAllows(proto::ROLE_CHUNKSERVER)
                          ? "this machine would have no role; give --disk DIR or --mount DIR"
+                     : TokenAllows(proto::ROLE_GATEWAY)
+                         ? "this machine would have no role; give --s3"
                          : "this machine would have no role; give --mount DIR");
     } else if (!lacking.empty()) {
       checks_.Refuse(fmt::format(
@@ -311,6 +319,7 @@ class MachineSetUp {
       request.mutable_roles()->set_master(TokenAllows(proto::ROLE_MASTER));
       request.mutable_roles()->set_chunkserver(TokenAllows(proto::ROLE_CHUNKSERVER));
       request.mutable_roles()->set_client(TokenAllows(proto::ROLE_HOST));
+      request.mutable_roles()->set_gateway(TokenAllows(proto::ROLE_GATEWAY));
     }
     auto view = AskClusterPatiently(changes_, Applicant(), request, Patience::kOneFailover);
     if (!checks_.Note(view.status()) && view.code() == StatusCode::kAlreadyExists) {
@@ -320,6 +329,8 @@ class MachineSetUp {
     }
     if (!view.ok()) return;
     view_ = *view;
+    if (token_suits && plan_.roles.gateway() && !view_.self().roles().gateway())
+      checks_.Refuse("the masters run an older release; upgrade them, or leave out --s3");
     checks_.OfCluster(view_);
     if (standing_ != Standing::kMember && state_.roles().master() && view_.leader() == state_.name() &&
         state_.host() == plan_.host) {
@@ -485,6 +496,7 @@ class MachineSetUp {
     CAIRN_RETURN_IF_ERROR(changes_.Enable(master ? kMasterSyncTimer : kSyncTimer));
     if (master) CAIRN_RETURN_IF_ERROR(changes_.Disable(kSyncTimer));
     if (plan_.roles.chunkserver()) CAIRN_RETURN_IF_ERROR(SetUpChunkserver(changes_, plan_, view_));
+    if (plan_.roles.gateway()) CAIRN_RETURN_IF_ERROR(SetUpGateway(changes_, plan_));
     return plan_.roles.client() ? SetUpMounts(changes_, plan_.mount_point) : Status::Ok();
   }
 

@@ -11,6 +11,7 @@
 #include "cli/machine/layout.h"
 #include "cli/machine/master_role.h"
 #include "cli/machine/mounts.h"
+#include "cli/machine/restart_parts.h"
 #include "cli/machine/services.h"
 #include "common/clock.h"
 #include "common/escape.h"
@@ -25,8 +26,7 @@ Result<bool> RunsSingleMaster(MachineChanges& changes) {
   return etcd ? false : UnitIsEnabled(kMasterService);
 }
 
-Result<proto::MachineView> ReportToCluster(MachineChanges& changes) {
-  proto::MachineRequest request;
+Result<proto::MachineView> ReportToCluster(MachineChanges& changes, proto::MachineRequest request = {}) {
   if (!changes.dry_run()) *request.mutable_report() = changes.state().report();
   // After a recovery, former masters that boot can lead on their old metadata, and would take this one back.
   CAIRN_ASSIGN_OR_RETURN(const bool single, RunsSingleMaster(changes));
@@ -36,6 +36,18 @@ Result<proto::MachineView> ReportToCluster(MachineChanges& changes) {
                 "the cluster does not know this machine, as after a restore or a new authority; run `cairn "
                 "machine join` "
                 "with a new token, or `cairn machine init --adopt` where the single master runs");
+}
+
+Result<proto::MachineView> ReportAndObey(MachineChanges& changes) {
+  proto::MachineRequest request;
+  request.set_takes_orders(!changes.by_command() && !changes.dry_run());
+  auto view = ReportToCluster(changes, request);
+  if (!view.ok() || !view->has_restart()) return view;
+  *request.mutable_restart_answer() = FollowRestartOrder(changes, view->restart());
+  if (Interrupted()) return Status(StatusCode::kInterrupted, "interrupted; the next sync goes on");
+  // If the answer is lost with the leader, the order comes again and finds nothing to do.
+  auto later = ReportToCluster(changes, request);
+  return later.ok() ? later : view;
 }
 
 Result<std::string> AdvanceAndReport(MachineChanges& changes, const proto::MachineView& view) {
@@ -105,7 +117,7 @@ Result<std::string> FollowView(MachineChanges& changes, const proto::MachineView
 Status SyncInRounds(MachineChanges& changes, bool outlast_outage) {
   for (; !changes.state().secret().empty(); outlast_outage = true) {
     if (changes.Pending(kUndoMark) || changes.Pending(kRemovedMark)) return UndoMachine(changes);
-    const auto view = ReportToCluster(changes);
+    const auto view = ReportAndObey(changes);
     std::string awaited = "a master to lead";
     if (view.ok()) {
       CAIRN_ASSIGN_OR_RETURN(awaited, FollowView(changes, *view));
@@ -156,8 +168,11 @@ Status WriteMasterAddresses(MachineChanges& changes) {
   CAIRN_RETURN_IF_ERROR(
       changes.Configure(kClientConf, {{"master", fmt::to_string(fmt::join(masters, ","))}}).status());
   CAIRN_RETURN_IF_ERROR(WriteMastersToFstab(changes));
-  if (!state.written().contains("chunkserver.conf master")) return Status::Ok();
-  return changes.Configure(kChunkserverConf, {{"master", ConfigList(masters)}}).status();
+  for (const std::string file : {kChunkserverConf, kGatewayConf}) {
+    if (state.written().contains(file + " master"))
+      CAIRN_RETURN_IF_ERROR(changes.Configure(file, {{"master", ConfigList(masters)}}).status());
+  }
+  return Status::Ok();
 }
 
 Status SettleMachine(MachineChanges& changes) { return SyncInRounds(changes, /*outlast_outage=*/true); }
@@ -180,6 +195,10 @@ Status UndoMachine(MachineChanges& changes) {
   CAIRN_RETURN_IF_ERROR(changes.Begin(kUndoMark));
   if (const Status stopped = StopMounts(changes); !stopped.ok()) changes.Warn(stopped.message());
   CAIRN_RETURN_IF_ERROR(RemoveMountsFromFstab(changes));
+  if (changes.state().roles().gateway()) {
+    CAIRN_RETURN_IF_ERROR(changes.Disable(kGatewayService));
+    CAIRN_RETURN_IF_ERROR(UnconfigureService(changes, kGatewayService, kGatewayConf));
+  }
   if (changes.state().roles().chunkserver()) {
     CAIRN_RETURN_IF_ERROR(changes.Disable(kChunkserverService));
     CAIRN_RETURN_IF_ERROR(UnconfigureService(changes, kChunkserverService, kChunkserverConf));

@@ -71,6 +71,7 @@ std::vector<std::string> MachineRoleNames(const proto::MachineRoles& roles) {
   if (roles.master()) names.emplace_back("master");
   if (roles.chunkserver()) names.emplace_back("chunkserver");
   if (roles.client()) names.emplace_back("client");
+  if (roles.gateway()) names.emplace_back("gateway");
   return names;
 }
 
@@ -82,6 +83,7 @@ std::vector<proto::Role> IdentityRolesOf(const proto::MachineRoles& roles) {
   }
   if (roles.chunkserver()) all.push_back(proto::ROLE_CHUNKSERVER);
   if (roles.client()) all.push_back(proto::ROLE_HOST);
+  if (roles.gateway()) all.push_back(proto::ROLE_GATEWAY);
   return all;
 }
 

@@ -24,7 +24,7 @@ Status CheckMachineHost(const std::string& host);
 std::string MachineAddress(const std::string& host, uint16_t port);
 std::string MachineId(const std::string& secret);
 
-// Some of "master", "chunkserver" and "client".
+// Some of "master", "chunkserver", "client" and "gateway".
 std::vector<std::string> MachineRoleNames(const proto::MachineRoles& roles);
 // The roles of the identities that a machine gets. A master's machine is also an administrator.
 std::vector<proto::Role> IdentityRolesOf(const proto::MachineRoles& roles);

@@ -60,7 +60,8 @@ bool HasKnownRoles(const proto::JoinToken& token) {
     return token.role() != proto::ROLE_NONE && proto::Role_IsValid(token.role());
   return token.role() == proto::ROLE_NONE &&
          std::all_of(token.machine_roles().begin(), token.machine_roles().end(), [](int role) {
-           return role == proto::ROLE_MASTER || role == proto::ROLE_CHUNKSERVER || role == proto::ROLE_HOST;
+           return role == proto::ROLE_MASTER || role == proto::ROLE_CHUNKSERVER || role == proto::ROLE_HOST ||
+                  role == proto::ROLE_GATEWAY;
          });
 }
 

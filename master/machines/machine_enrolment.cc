@@ -22,6 +22,7 @@ namespace cairn::master {
 namespace {
 
 constexpr uint32_t kMachinesFeatureLevel = 11;
+constexpr uint32_t kGatewayMachinesFeatureLevel = 12;
 // In MachineGrant.replaces: the token with which `cairn machine init` enrols its own machine.
 constexpr char kReplacesSingleMaster[] = "*";
 
@@ -30,7 +31,7 @@ std::string MachineRolesText(const proto::MachineRoles& roles) {
 }
 
 bool HasMachineRole(const proto::MachineRoles& roles) {
-  return roles.master() || roles.chunkserver() || roles.client();
+  return roles.master() || roles.chunkserver() || roles.client() || roles.gateway();
 }
 
 proto::MachineRoles MachineRolesBeyond(const proto::MachineRoles& wanted, const proto::MachineRoles& held) {
@@ -38,6 +39,7 @@ proto::MachineRoles MachineRolesBeyond(const proto::MachineRoles& wanted, const 
   beyond.set_master(wanted.master() && !held.master());
   beyond.set_chunkserver(wanted.chunkserver() && !held.chunkserver());
   beyond.set_client(wanted.client() && !held.client());
+  beyond.set_gateway(wanted.gateway() && !held.gateway());
   return beyond;
 }
 
@@ -71,24 +73,36 @@ Status CheckSameMachine(const proto::MachineRecord& known, const proto::MachineR
 }
 
 // With the changes of `cairn volume grant`.
-proto::AccessGrant PresentClientGrant(const MetaReader& meta, const proto::MachineRecord& machine) {
+proto::AccessGrant PresentMachineGrant(const MetaReader& meta, const proto::MachineRecord& machine,
+                                       proto::Role role) {
   for (const proto::MachineIdentity& own : machine.identities()) {
-    if (own.role() != proto::ROLE_HOST) continue;
+    if (own.role() != role) continue;
     if (const auto joined = LoadIdentity(meta, own.id())) return joined->grant();
   }
-  return machine.client_grant();
+  return role == proto::ROLE_HOST ? machine.client_grant() : machine.gateway_grant();
 }
 
+// The volumes of the machine's mounts and gateway.
 Result<proto::AccessGrant> InvitedClientGrant(const MetaReader& meta, proto::AccessInfo access,
                                               const proto::MachineRoles& roles,
                                               const proto::MachineRecord& replaced) {
   const bool given = access.all_volumes() || access.read_only() || !access.volumes().empty();
-  if (given && !roles.client())
-    return Status(StatusCode::kInvalidArgument, "--volume, --all-volumes and --read-only need --role client");
-  if (!roles.client()) return proto::AccessGrant();
-  if (!given && replaced.roles().client()) return PresentClientGrant(meta, replaced);
+  const bool tenant = roles.client() || roles.gateway();
+  if (given && !tenant)
+    return Status(StatusCode::kInvalidArgument,
+                  "--volume, --all-volumes and --read-only need --role client or gateway");
+  if (!tenant) return proto::AccessGrant();
+  if (!given && replaced.roles().client()) return PresentMachineGrant(meta, replaced, proto::ROLE_HOST);
+  if (!given && replaced.roles().gateway()) return PresentMachineGrant(meta, replaced, proto::ROLE_GATEWAY);
   access.set_role("host");
   return ResolveGrant(meta, access);
+}
+
+Status CheckGatewayRoleEnabled(const MetaReader& meta, const proto::MachineRoles& roles) {
+  if (!roles.gateway() || FeatureLevel(meta) >= kGatewayMachinesFeatureLevel) return Status::Ok();
+  return {StatusCode::kFailedPrecondition,
+          fmt::format("a machine's S3 gateway needs feature level {}: run `cairn feature-level raise`",
+                      kGatewayMachinesFeatureLevel)};
 }
 
 proto::TokenRecord RoleTokenFor(const proto::MachineRecord& machine, proto::Role role) {
@@ -97,6 +111,7 @@ proto::TokenRecord RoleTokenFor(const proto::MachineRecord& machine, proto::Role
   token.set_created_by(machine.name());
   proto::AccessGrant& grant = *token.mutable_grant();
   if (role == proto::ROLE_HOST) grant = machine.client_grant();
+  if (role == proto::ROLE_GATEWAY) grant = machine.gateway_grant();
   grant.set_role(role);
   if (role == proto::ROLE_ADMIN) {
     grant.set_level(proto::ADMIN_OWN);
@@ -147,7 +162,9 @@ Result<proto::TokenRecord> MachineEnrolment::PlanInvitation(const proto::Securit
     if (!HasMachineRole(roles)) roles = replaced.roles();
   }
   if (!HasMachineRole(roles))
-    return Status(StatusCode::kInvalidArgument, "--role needs some of master, chunkserver and client");
+    return Status(StatusCode::kInvalidArgument,
+                  "--role needs some of master, chunkserver, client and gateway");
+  CAIRN_RETURN_IF_ERROR(CheckGatewayRoleEnabled(deps_.meta, roles));
   if (roles.master() && !request.force()) CAIRN_RETURN_IF_ERROR(CheckNewMaster(replaced.id(), group));
   proto::TokenRecord token;
   CAIRN_ASSIGN_OR_RETURN(*token.mutable_grant(),
@@ -225,6 +242,7 @@ Status MachineEnrolment::PlanWithToken(const proto::TokenRecord& token, const pr
   }
   plan->token = token;
   if (added.client()) *plan->machine.mutable_client_grant() = token.grant();
+  if (added.gateway()) *plan->machine.mutable_gateway_grant() = token.grant();
   if (grant.replaces() == kReplacesSingleMaster && added.master()) {
     if (group.has_etcd())
       return {StatusCode::kFailedPrecondition,
@@ -269,6 +287,12 @@ Result<MachineEnrolment::Plan> MachineEnrolment::MakePlan(const proto::MachineRe
   machine.mutable_roles()->MergeFrom(added);
   if (!HasMachineRole(machine.roles()))
     return Status(StatusCode::kInvalidArgument, "this machine would have no role: give --disk or --mount");
+  CAIRN_RETURN_IF_ERROR(CheckGatewayRoleEnabled(deps_.meta, added));
+  // A master's machine has the cluster key, so it needs no token for any volume.
+  if (added.gateway() && machine.roles().master()) {
+    added.clear_gateway();
+    machine.mutable_gateway_grant()->set_all_volumes(proto::ACCESS_WRITE);
+  }
   if (HasMachineRole(added)) {
     CAIRN_RETURN_IF_ERROR(token.status());
     // It has neither the cluster key nor etcd yet, so etcd must not be founded with it.

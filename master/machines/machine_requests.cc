@@ -58,7 +58,7 @@ Result<proto::MachineView> MachineRequests::Answer(const proto::MachineRequest& 
     *view.mutable_self() = plan.machine;
     replaced = plan.replaced;
   } else if (const proto::MachineRecord* self = deps_.machines.Find(identity::MachineId(request.secret()))) {
-    CAIRN_RETURN_IF_ERROR(Act(proto::MachineRecord(*self), request, group, view.mutable_warnings()));
+    CAIRN_RETURN_IF_ERROR(Act(proto::MachineRecord(*self), request, group, &view));
     *view.mutable_self() = *self;
   } else {
     return Status(
@@ -76,18 +76,23 @@ Result<proto::MachineView> MachineRequests::Answer(const proto::MachineRequest& 
 }
 
 Status MachineRequests::Act(const proto::MachineRecord& self, const proto::MachineRequest& request,
-                            const proto::MasterGroupStatus& group, MachineWarnings* warnings) {
+                            const proto::MasterGroupStatus& group, proto::MachineView* view) {
   using Request = proto::MachineRequest;
   switch (request.action()) {
     case Request::SYNC:
       deps_.machines.NoteSeen(self.id());
       if (request.has_report() && IsMemberMachine(self))
         deps_.machines.SaveReport(self.id(), BoundedMachineReport(request.report(), self.roles()));
+      if (IsMemberMachine(self)) restarts_.Sync(self.name(), request, deps_.time.now(), view);
       return Status::Ok();
+    case Request::ORDER_RESTART:
+      if (!self.roles().master() || !IsMemberMachine(self))
+        return {StatusCode::kAccessDenied, "only a master's machine may restart the cluster"};
+      return restarts_.Post(self.name(), request, deps_.time.now(), view);
     case Request::PREVIEW_LEAVE:
     case Request::LEAVE:
       CAIRN_RETURN_IF_ERROR(deps_.removal.Check(self, group, request.force()));
-      deps_.removal.AddAdvice(self, warnings);
+      deps_.removal.AddAdvice(self, view->mutable_warnings());
       if (request.action() == Request::LEAVE) deps_.removal.Begin(self.id(), group, self.name());
       return Status::Ok();
     case Request::PREVIEW_ADDRESS:

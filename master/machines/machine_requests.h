@@ -7,6 +7,7 @@
 #include <string>
 
 #include "master/machines/machine_enrolment.h"
+#include "master/machines/restart_orders.h"
 
 namespace cairn::master {
 
@@ -30,7 +31,7 @@ class MachineRequests {
 
  private:
   Status Act(const proto::MachineRecord& self, const proto::MachineRequest& request,
-             const proto::MasterGroupStatus& group, MachineWarnings* warnings);
+             const proto::MasterGroupStatus& group, proto::MachineView* view);
   Status FoundEtcd(const proto::MasterGroupStatus& group, const std::string& by);
   void AddMasters(const proto::MasterGroupStatus& group, const std::set<std::string>& replaced,
                   proto::MachineView* view) const;
@@ -38,6 +39,7 @@ class MachineRequests {
                   proto::MachineView* view) const;
 
   const Deps deps_;
+  RestartOrders restarts_;
 };
 
 }  // namespace cairn::master

@@ -357,6 +357,7 @@ class Tour:
         for command in ("machine sync", "machine leave"):
             self.run(command, "--dry-run", codes=(0, 3))
         self.run("machine move", "--dry-run", "--address", NAME, codes=(1, 2))
+        self.run("machine restart", "--dry-run", "--skip", NAME, codes=(1, 7))
         self.run("machine recover", "--dry-run", "--name", NAME, codes=(1, 2))
 
     def recovery(self):

@@ -19,8 +19,8 @@ def configure(folder, script):
     return settings
 
 
-def test_a_dead_server_and_a_dead_master_are_each_told(start, tmp_path):
-    site = start(4)
+def test_a_pulled_disk_a_dead_server_and_a_dead_master_are_each_told(start, tmp_path):
+    site = start(5)
     site.wait_healthy()
     (told := tmp_path / "told").touch()
     settings = configure(tmp_path, f"#!/bin/sh\n{{ tr -d '\\n'; echo; }} >> {told}\n")
@@ -28,13 +28,16 @@ def test_a_dead_server_and_a_dead_master_are_each_told(start, tmp_path):
     def heard(state, words):
         def arrived():
             facts = [json.loads(line) for line in told.read_text().split("\n")[:-1]]
-            return any((each["event"], each["state"]) == ("worse", state) and words in str(each["reasons"])
+            return any((each["event"], each["state"]) == ("worse", state) and words in str(each)
                        for each in facts)
 
         assert wait_until(arrived, 120), told.read_text()
 
     with subprocess.Popen(site.command("alarm", "--settings", settings)) as alarm:
         try:
+            disk = Path(site.json("disk", "list")[0]["path"])
+            disk.rename(tmp_path / "pulled")
+            heard("warning", f"{disk} failed")
             site.kill("cs4")
             heard("degraded", "cs4")
             site.kill("master")

@@ -161,6 +161,14 @@ class Container(Machine):
             shutil.copy(next(Path(packages).glob(f"cairn-{name}_*.deb")), self.root / f"root/{name}.deb")
         self.run("cd /root; dpkg --force-confold -i " + " ".join(f"{name}.deb" for name in parts))
 
+    def upgrade(self, packages, downgrade=False):
+        """A prompt fails, since there is no input."""
+        names = self.run("cd /root; ls *.deb").split()
+        for name in names:
+            shutil.copy(next(Path(packages).glob(f"cairn-{name[:-4]}_*.deb")), self.root / "root" / name)
+        back = "--allow-downgrades -o Dpkg::Options::=--force-confold" * downgrade
+        self.run(f"apt-get install -y --reinstall {back} /root/*.deb < /dev/null")
+
     def log(self, unit):
         return self.run(f"journalctl --no-pager -o cat -u {unit}")
 
@@ -224,9 +232,17 @@ class Namespaces(Machine):
             for name in ("master.conf", "chunkserver.conf", "etcd.conf"):
                 self.write(f"/etc/cairn/{name}", (units / name).read_text())
             self.copy("usr/share/cairn", units / "prepare-server")
-        for script in ["common/postinst", *["postinst"] * ("server" in parts)]:
+        if "s3" in parts:
+            self.copy("usr/bin", binaries / "cairn-s3")
+            self.copy("usr/lib/systemd/system", units / "cairn-s3.service")
+            self.copy("usr/share/cairn/config", units / "s3.conf")
+        scripts = {"common": "common/postinst", "server": "postinst", "s3": "s3/postinst"}
+        for script in (scripts[part] for part in parts if part in scripts):
             self.copy("root", units / "debian" / script)
             self.run("/root/postinst configure")
+
+    def upgrade(self, binaries, downgrade=False):
+        self.copy("usr/bin", *(binaries / each.name for each in self.root.glob("usr/bin/cairn*")))
 
     def log(self, unit):
         return (self.root / f"var/log/{unit}.service").read_text(errors="replace")
