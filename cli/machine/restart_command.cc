@@ -243,7 +243,7 @@ class RollingRestart {
     NewOrder(part, "");
     std::vector<std::string> silent;
     int64_t until_ms = RestartNowMs() + std::min(kTwoSyncsMs, timeout_ms());
-    CAIRN_RETURN_IF_ERROR(Await(timeout_ms() + kTwoSyncsMs, [&]() -> Result<std::string> {
+    const Status awaited = Await(timeout_ms() + kTwoSyncsMs, [&]() -> Result<std::string> {
       obstacle_.clear();
       CAIRN_RETURN_IF_ERROR(Post());
       if (leader_is_older_) CAIRN_RETURN_IF_ERROR(TakeLeadFromOlderMaster());
@@ -255,7 +255,8 @@ class RollingRestart {
       if (silent.empty() || (RestartNowMs() > until_ms && view_.restart_answers().empty()))
         return std::string();
       return std::string("the machines answer at their next sync, within a minute");
-    }));
+    });
+    CAIRN_RETURN_IF_ERROR(awaited);
     return silent;
   }
 
@@ -291,7 +292,7 @@ class RollingRestart {
     const Order::Part part = step.first;
     const std::string& machine = step.second;
     NewOrder(part, machine);
-    CAIRN_RETURN_IF_ERROR(Await(timeout_ms() + kTwoSyncsMs, [&]() -> Result<std::string> {
+    const Status awaited = Await(timeout_ms() + kTwoSyncsMs, [&]() -> Result<std::string> {
       // Other trouble can begin before the machine's timer runs.
       CheckHealth(part);
       CAIRN_RETURN_IF_ERROR(Post());
@@ -301,7 +302,8 @@ class RollingRestart {
         return fmt::format("{} is restarting its {}", machine, RestartPartName(part));
       if (!obstacle_.empty()) return obstacle_;
       return fmt::format("{} restarts its {} at its next sync", machine, RestartPartName(part));
-    }));
+    });
+    CAIRN_RETURN_IF_ERROR(awaited);
     return ProblemOf(machine, answers_.at(machine));
   }
 

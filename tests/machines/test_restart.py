@@ -30,7 +30,7 @@ def test_an_upgrade_is_killed_midway_and_goes_on(story):
     current, story.software = story.software, Path(RELEASED or story.software)
     m1, m2, m3, c1 = set_up_cluster(story)
     story.software = current
-    require_refusal(c1, RESTART, "on a master|not expected")
+    require_refusal(c1, RESTART, "on a master|there is no command")
     with verifying_load(c1):
         for machine in story.machines:
             machine.upgrade(current)
@@ -92,7 +92,7 @@ def test_it_stops_when_a_restarted_server_stays_down(story):
         server.run("touch /etc/cairn/chunkserver.conf")
     before = each_unit(m3, "MainPID", "cairn-chunkserver")
     result = m1.attempt(f"{RESTART} --json")
-    assert result.returncode == 7 and "stopped at m2" in result.stderr, result
+    assert result.returncode == 1 and "stopped at m2" in result.stderr, result
     assert not json.loads(result.stdout)["finished"]
     require_refusal(m1, f"{RESTART} --timeout 5s", "chunkserver cs. at .* is down")
     require_refusal(m1, f"{RESTART} --timeout 5s --skip m2", "lack replicas")
