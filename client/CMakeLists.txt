@@ -85,9 +85,13 @@ cairn_library(cairn_client_ops
 target_sources(cairn_client_ops PRIVATE
   records/leased_storage.cc records/queue_file.cc records/queue_steps.cc records/record_appender.cc records/record_client.cc records/record_follower.cc)
 target_sources(cairn_client_ops PRIVATE objects/objects.cc transactions/transaction_client.cc)
+# Changes that a mount answers by itself and sends later.
+cairn_library(cairn_client_behind
+  SOURCES behind/change_queue.cc behind/change_sender.cc behind/directory_leases.cc behind/local_changes.cc
+  DEPS cairn_client_ops)
 cairn_library(cairn_client_core
-  SOURCES impl/capability_link.cc impl/client_handover.cc impl/client_impl.cc impl/session_events.cc
-  DEPS cairn_client_access cairn_client_ops)
+  SOURCES impl/capability_link.cc impl/client_handover.cc impl/client_impl.cc impl/session_events.cc impl/write_behind_client.cc
+  DEPS cairn_client_access cairn_client_behind cairn_client_ops)
 # What the mount and the CLI link.
 cairn_library(cairn_client
   SOURCES impl/connect.cc

@@ -81,6 +81,9 @@ struct ClientOptions {
   bool caller_reports_losses = false;
   // Among several identities, take an administrator's before a host's. Unlike as_administrator, root squash still applies.
   bool prefers_admin_identity = false;
+  // For a mount: changes of names are answered at once and sent later (docs/design/write-behind.md). Records, transactions, objects
+  // and the trash do not see that queue.
+  bool write_behind = false;
 };
 
 class ChangeFeed;    // client/feed/change_feed.h
@@ -173,6 +176,11 @@ struct ClientStats {
   uint64_t unsynced_renames = 0;         // replaced a file although their source could not be synced
   uint64_t servers_up = 0;               // as the master last said
   bool lacks_volumes = false;            // the identity did not see every volume when it connected
+  // With ClientOptions::write_behind.
+  uint64_t queued_changes = 0, queued_bytes = 0, leased_directories = 0;
+  uint64_t changes_written_behind = 0, changes_discarded = 0;
+  std::vector<std::string> last_discarded;  // the first few of the latest discard: "create /a/b"
+  std::string discard_reason;
 };
 
 class Client {

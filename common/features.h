@@ -28,6 +28,7 @@ enum class Feature : uint64_t {
   kLeanCopies = 1 << 19,         // a chunkserver gives digests of blocks, and encodes another's replica
   kDrainPace = 1 << 20,          // a chunkserver keeps to the rate and window of a disk's drain
   kSnapshotLeases = 1 << 24,     // the lease on a snapshot's root covers everything in it
+  kWriteBehind = 1 << 25,        // the master grants write leases on directories, and takes queued changes
 };
 
 class Features {
@@ -44,7 +45,7 @@ class Features {
         static_cast<uint64_t>(Feature::kReplicaDigests) | static_cast<uint64_t>(Feature::kSnapshots) |
         static_cast<uint64_t>(Feature::kCompression) | static_cast<uint64_t>(Feature::kDiskPlacement) |
         static_cast<uint64_t>(Feature::kLeanCopies) | static_cast<uint64_t>(Feature::kSnapshotLeases) |
-        static_cast<uint64_t>(Feature::kDrainPace));
+        static_cast<uint64_t>(Feature::kDrainPace) | static_cast<uint64_t>(Feature::kWriteBehind));
   }
   // What may be used with a peer that greeted with these bits. Bits of later releases are dropped.
   static constexpr Features SharedWith(uint64_t peer_bits) { return Features(Own().bits_ & peer_bits); }
@@ -70,8 +71,9 @@ inline constexpr uint32_t kSharingFeatureLevel =
 inline constexpr uint32_t kObjectFeatureLevel = 8;  // S3 keys, gateways and content tags
 inline constexpr uint32_t kColdFeatureLevel = 9;    // cold policies and erasure-coded chunks
 inline constexpr uint32_t kScaleFeatureLevel = 10;  // deletes in slices; bucket settings, shared parts
-inline constexpr uint32_t kPowerCutFeatureLevel = 11;  // rolled-back files are shortened and listed
-inline constexpr uint32_t kCopiesFeatureLevel = 12;    // chunkservers keep copies of the metadata
+inline constexpr uint32_t kPowerCutFeatureLevel = 11;     // rolled-back files are shortened and listed
+inline constexpr uint32_t kCopiesFeatureLevel = 12;       // chunkservers keep copies of the metadata
+inline constexpr uint32_t kWriteBehindFeatureLevel = 12;  // write leases on directories
 inline constexpr uint32_t kMaxFeatureLevel = 12;
 
 // The level in a greeting. The first release sends none.

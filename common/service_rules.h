@@ -94,6 +94,12 @@ enum class ServiceRule : uint8_t {
   kPreallocationStays,  // and what ftruncate added, which stays (commit_tracker.cc)
   kPowerCutIsRecorded,  // so that files whose writer died with the servers are listed too (power_cut_watch.cc)
   kRollbackIsAwaited,   // nobody is shown a size that a rollback is about to change (power_cut_watch.cc)
+  // Write-behind of names.
+  kQueueKeepsOrder,    // a queued change is applied only after the one before it (queue_rules.cc)
+  kQueueNeedsLease,    // and only while its directories are still leased (queue_rules.cc)
+  kAccessDrainsQueue,  // any request in such a directory recalls its lease first (queue_rules.cc)
+  kRecallAwaitsQueue,  // which is returned only when the changes in it are done (directory_leases.cc)
+  kQueueAwaitsCloses,  // a new file is done when its bytes have their quorum (change_sender.cc)
   // Times.
   kWritesUseMasterClock,  // a write is not older than what the master stamped before it (master_clock.cc)
   kTimesCoverChunks,      // a recovery keeps the committed mtime of a closed file (commit_tracker.cc)

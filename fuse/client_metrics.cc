@@ -45,6 +45,12 @@ std::vector<std::unique_ptr<metrics::Registry::Handle>> AddClientMetrics(metrics
         [](const ClientStats& stats) { return static_cast<double>(stats.bytes_relayed); });
   total("cairn_mount_unsynced_renames_total", "Renames that replaced a file although their source could not be synced",
         [](const ClientStats& stats) { return static_cast<double>(stats.unsynced_renames); });
+  total("cairn_mount_changes_written_behind_total", "Changes that were queued under write_behind, and have reached the cluster",
+        [](const ClientStats& stats) { return static_cast<double>(stats.changes_written_behind); });
+  total("cairn_mount_changes_discarded_total", "Changes that were queued under write_behind, and are lost",
+        [](const ClientStats& stats) { return static_cast<double>(stats.changes_discarded); });
+  gauge("cairn_mount_queued_changes", "Changes that wait under write_behind",
+        [](const ClientStats& stats) { return static_cast<double>(stats.queued_changes); });
   total("cairn_mount_relay_fallbacks_total", "Relayed writes that had to be sent again",
         [](const ClientStats& stats) { return static_cast<double>(stats.relay_fallbacks); });
   total("cairn_mount_compressed_bytes_total", "File data sent or received compressed, at its plain size",

@@ -106,6 +106,7 @@ client::ClientOptions ToClientOptions(const MountOptions& mount, const Flags& fl
   options.hard = mount.hard;
   options.compress = mount.compress;
   options.rename_sync = mount.rename_sync;
+  options.write_behind = mount.write_behind;
   options.rack = mount.rack;
   options.zone = mount.zone;
   if (!ReadOnly(mount)) options.access_times = mount.access_times;

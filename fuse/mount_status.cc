@@ -114,6 +114,16 @@ std::string MountStatus::Json() const {
   status["relay_fallbacks"] = stats.relay_fallbacks;
   status["rename_sync"] = options_.rename_sync;
   status["unsynced_renames"] = stats.unsynced_renames;
+  status["write_behind"] = options_.write_behind;
+  if (options_.write_behind) {
+    status["queue"] = {{"changes", stats.queued_changes},
+                       {"bytes", stats.queued_bytes},
+                       {"directories", stats.leased_directories},
+                       {"sent", stats.changes_written_behind},
+                       {"discarded", stats.changes_discarded},
+                       {"discard_reason", stats.discard_reason},
+                       {"last_discarded", stats.last_discarded}};
+  }
   status["servers_down"] = stats.servers_down;
   status["requests_in_progress"] = requests.size();
   status["waiting"] = nlohmann::json::array();

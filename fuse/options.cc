@@ -48,7 +48,7 @@ constexpr auto kAlwaysOn = std::to_array<std::string_view>(
 // Cairn's own, without and with a value.
 constexpr auto kSwitches =
     std::to_array<std::string_view>({"hard", "soft", "bg", "fg", "relatime", "strictatime", "diratime", "nodiratime",
-                                     "compress", "nocompress", "append_guard", "noappend_guard", "rename_sync", "norename_sync", "remount"});
+                                     "compress", "nocompress", "append_guard", "noappend_guard", "rename_sync", "norename_sync", "write_behind", "nowrite_behind", "remount"});
 constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
      "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity", "rack", "zone", "max_leases"});
@@ -210,6 +210,10 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
       options.rename_sync = part == "rename_sync";
       continue;
     }
+    if (part == "write_behind" || part == "nowrite_behind") {
+      options.write_behind = part == "write_behind";
+      continue;
+    }
     if (part == "append_guard" || part == "noappend_guard") {
       options.append_guard = part == "append_guard";
       continue;
@@ -237,7 +241,7 @@ Status CheckRemountOption(const MountOptions& running, const std::string& word) 
     return std::tuple(o.subdirectory.empty() ? "/" : o.subdirectory, o.identity, o.rack, o.zone, o.access_times, o.directory_access_times,
                       o.access_times_ms, o.ids.show_uid, o.ids.show_gid, o.hard, o.compress, o.append_guard, o.threads, o.read_ahead_kib,
                       o.dirty_limit_bytes, o.cache_bytes, o.read_ahead_bytes, o.request_timeout_ms, o.write_timeout_ms, o.rename_sync,
-                      o.max_leases);
+                      o.max_leases, o.write_behind);
   };
   // mount(8) repeats the table of mounts, which shows relatime for strictatime too, and allow_other for allow_root.
   if (has(word) || word == "relatime" || (word == "allow_other" && has("allow_root"))) return Status::Ok();
@@ -290,6 +294,7 @@ const char* OptionHelp() {
   rack=NAME, zone=NAME       where this machine is; reads prefer chunkservers there
   append_guard, noappend_guard   ESTALE for a write that may be an unseen RWF_APPEND over another mount's data (noappend_guard)
   rename_sync, norename_sync sync a file before it replaces another, so that a power cut leaves one of them (rename_sync)
+  write_behind               answer creates, renames and deletes at once and send them later; a crash can lose the last
   remount                    change ro, nosuid, nodev, noexec and sync of the mount that is there
   soft, hard                 in an outage, fail after the timeouts below, or wait until it ends (soft)
   fg, bg                     if the master is away, fail, or mount anyway and connect in the background (fg)

@@ -33,6 +33,7 @@ struct MountOptions {
   bool background = false;  // mount even if the master is away
   // Refuse a write with hidden flags if it would overwrite another mount's data had it RWF_APPEND. Plain writes can then fail too.
   bool append_guard = false;
+  bool write_behind = false;
   bool rename_sync = true;  // see ClientOptions::rename_sync
   bool remount = false;            // change the mount that is there (remount.h)
   std::vector<std::string> words;  // the options as given, with canonical keys

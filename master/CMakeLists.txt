@@ -51,7 +51,7 @@ cairn_library(cairn_master_core
     requests/chunk_opener.cc requests/chunk_trouble_op.cc requests/delete_ahead.cc requests/inode_waits.cc requests/large_commits.cc
     requests/claim_screen.cc
     requests/lease_claims.cc requests/lease_request_op.cc requests/lease_returns.cc requests/lock_op.cc
-    requests/mutation_op.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
+    requests/mutation_op.cc requests/queue_rules.cc requests/read_op.cc requests/refusal_log.cc requests/request_factory.cc
     control/server_access.cc sessions/inode_access.cc requests/reply_filter.cc requests/request_needs.cc
     requests/session_access.cc requests/read_only_rules.cc requests/snapshot_needs.cc sessions/snapshot_recalls.cc
     requests/request_op.cc requests/session_handshake.cc requests/session_messages.cc requests/writer_op.cc

@@ -14,7 +14,7 @@ cairn_compile_together(state_tests fsck_test master_cores_test state_test)
 cairn_compile_together(store_tests store_accident_test store_test)
 
 # Tests mirror the sources: tests/common tests common/, and so on. Each folder lists its own.
-foreach(folder unity canaries sanitizers structure common copy power locks replication wire net metrics store chunkserver state master replicated_log health recovery client client/data fake_client fuse cli console sim cluster relay accidents compat etcd masters machines site security tenants snapshots faults coreutils lint scripts docs posix permissions programs export packages coherence appends records transactions feed quorum compression library python s3 kubernetes cold disks daily hosts scale bench fuzz schedule)
+foreach(folder unity canaries sanitizers structure common copy power locks replication wire net metrics store chunkserver state master replicated_log health recovery client client/data fake_client fuse cli console sim cluster relay accidents compat etcd masters machines site security tenants snapshots faults coreutils lint scripts docs posix permissions programs export packages coherence behind appends records transactions feed quorum compression library python s3 kubernetes cold disks daily hosts scale bench fuzz schedule)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

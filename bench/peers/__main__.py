@@ -59,9 +59,9 @@ def main():
     if linked:
         if arguments.link < 0:
             parser.error("--link takes Mbit/s, or 0 for no limit")
-        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn, "cairn-open": remote_cairn.OpenRemoteCairn, "cairn3": remote_masters.RemoteThreeMasters}
+        systems.ALL = {name: systems.ALL[name] for name in NETWORKED} | {"cairn": remote_cairn.RemoteCairn, "cairn-open": remote_cairn.OpenRemoteCairn, "cairn3": remote_masters.RemoteThreeMasters, "write_behind": remote_masters.RemoteWriteBehind}
     if arguments.bin:
-        for name in ("cairn", "cairn-open", "cairn3"):
+        for name in ("cairn", "cairn-open", "cairn3", "write_behind"):
             systems.ALL[name] = functools.partial(systems.ALL[name], programs=pathlib.Path(arguments.bin).resolve())
     wanted = arguments.systems.split(",") if arguments.systems else ["cairn"] if arguments.against else list(systems.ALL)
     if arguments.masters and (linked or arguments.against):

@@ -143,6 +143,39 @@ class LinkWorkloads:
         measure("rename", lambda: [path.rename(f"{path}r") for path in paths])
         measure("rm -rf", lambda: run("rm", "-rf", one))
 
+    def trees(self) -> None:
+        with self.link.delayed(ROUND_TRIP_S):
+            self.near(", 1 ms")
+
+    def near(self, label: str = ", no delay") -> None:
+        """What write_behind is for. Its time to drain the queue counts."""
+        def measure(row: str, work: Callable[[], object], count: int | None = None) -> None:
+            def drained() -> None:
+                work()
+                if isinstance(self.system, RemoteThreeMasters):
+                    self.system.drain()
+
+            self.recorder.timed(f"tree: {row}{label}", "files/s" if count else "s", drained, count)
+            settle(self.system)
+
+        (root := self.system.mount_point / f"trees{label}").mkdir()
+        measure("create 4 KiB", lambda: create_files(root / "files", self.files, 4096, 1), self.files)
+        paths = list(root.glob("files/*/*/*"))
+        measure("rename", lambda: [path.rename(f"{path}r") for path in paths], self.files)
+        measure("untar", lambda: run("tar", "-xf", self.inputs.tar, "-C", root))
+        measure("cp -a", lambda: run("cp", "-a", self.inputs.tree, root / "copy"))
+        measure("git clone", lambda: run("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, root / "clone"))
+        measure("rm -rf", lambda: run("rm", "-rf", root / "files", root / "tree"), 2 * self.files)
+        if not isinstance(cairn := self.system, RemoteCairn):
+            return
+        second = cairn.mount_at(point := cairn.work / "second")
+        both = (root, point / root.name)
+        measure("two mounts create in one directory", lambda: streams.in_parallel(2, lambda n: [
+            (both[n] / f"{n}-{number}").write_bytes(streams.NOISE[:4096]) for number in range(self.files // 4)
+        ]), self.files // 4 * 2)
+        run("umount", point)
+        second.wait(60)
+
     def commands(self) -> None:
         """Cairn's own commands; for the other systems, coreutils on the mount."""
         prefix: tuple[object, ...] = ()
@@ -242,4 +275,4 @@ class LinkWorkloads:
 
 
 GROUPS = {name: getattr(LinkWorkloads, name)
-          for name in (*"stream direct small changes commands shared names relay image".split(), *UNLIMITED)}
+          for name in (*"stream direct small changes trees near commands shared names relay image".split(), *UNLIMITED)}

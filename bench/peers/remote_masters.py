@@ -5,7 +5,7 @@ import pathlib
 
 from harness import etcd_command, metric_values, new_certificate
 from remote_cairn import RemoteCairn
-from systems import ADDRESS, REPOSITORY, wait_for
+from systems import ADDRESS, REPOSITORY, run, wait_for
 
 MASTERS = ("master", "master2", "master3")
 ETCD_PORTS = (2301, 2302, 2303)
@@ -23,6 +23,11 @@ class RemoteThreeMasters(RemoteCairn):
     def start(self) -> None:
         super().start()
         self.settings += "; three masters and three etcd members share the cores and the disk with the rest"
+
+    def drain(self) -> None:
+        """With write_behind, waits for the queue."""
+        if "write_behind" in self.mount_options:
+            run("sync", self.mount_point)
 
     def start_masters(self) -> None:
         certificate, key = self.work / "etcd.pem", self.work / "etcd.key"
@@ -56,3 +61,9 @@ class RemoteThreeMasters(RemoteCairn):
 
     def etcd_requests(self) -> float:
         return sum(self.metrics(name).get("cairn_master_etcd_requests_total", 0) for name in MASTERS)
+
+
+class RemoteWriteBehind(RemoteThreeMasters):
+    def __init__(self, work: pathlib.Path, programs: pathlib.Path = REPOSITORY / "build/release/bin") -> None:
+        super().__init__(work, programs, "write_behind")
+        self.mount_options = "write_behind"

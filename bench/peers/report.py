@@ -97,6 +97,9 @@ def markdown(rows, systems, facts, mode):
     if "cairn3" in names:
         block("Three masters", "The medians of cairn3 against the others; more than 1 is better.", ["workload", "against one master", "against CephFS", "against MooseFS"],
               [[workload, *(ratio("cairn3", other, *row) for other in ("cairn", "cephfs", "moosefs"))] for workload, row in table.items()])
+    if "write_behind" in names:
+        block("Write-behind", "The medians of three masters with -o write_behind; more than 1 is better.", ["workload", "against the default", "against CephFS", "against MooseFS"],
+              [[workload, *(ratio("write_behind", other, *row) for other in ("cairn3", "cephfs", "moosefs"))] for workload, row in table.items()])
     if "other3" in names:
         block("Three masters, paired", "More than 1 is better.", ["workload", "against the other build"],
               [[workload, ratio("cairn3", "other3", *row)] for workload, row in table.items()])
@@ -111,7 +114,7 @@ def markdown(rows, systems, facts, mode):
 
 def chart(rows, systems):
     """One group of bars a workload, each relative to the best of its row."""
-    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "other3": "#c3cad2", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1"}
+    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "other3": "#c3cad2", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1", "write_behind": "#d53f8c"}
     table = {workload: content for workload, content in collect(rows).items()
              if not workload.startswith(("resident", "round trip", "longest", "mount's CPU", "etcd"))}
     names = [system for system in systems if any(row["system"] == system for row in rows)]

@@ -140,7 +140,8 @@ Status ListLosses(Context& context, const LossSelection& options) {
   if (context.json) {
     *context.out << JsonText(list) << std::endl;
     if (!rolled_back.files.empty())
-      *context.err << "cairn: warning: a power cut has rolled files back; add --rolled-back to list them"
+      *context.err << "cairn: warning: a power cut or a mount's lost queue has rolled files back; add "
+                      "--rolled-back to list them"
                    << std::endl;
   } else if (found.ranges.empty()) {
     const std::string text = rolled_back.Text();

@@ -17,6 +17,7 @@ namespace cairn::cli {
 namespace {
 
 std::string WhatWasLost(const proto::RolledBackFile& file) {
+  if (file.directory()) return "a mount with write_behind may have lost its last changes in this directory";
   if (!file.certain())
     return fmt::format("was being written and may be incomplete; it has {} bytes", file.size());
   if (file.size() < file.size_before())
@@ -73,7 +74,8 @@ std::string RolledBackFiles::Text() const {
   }
   if (!files.empty()) {
     text += fmt::format(
-        "warning: {} file{} lost, or may have lost, unsynced writes in a power cut. What is left can be "
+        "warning: {} file{} lost, or may have lost, unsynced writes in a power cut or with a mount's queue. "
+        "What is left can be "
         "read.\n"
         "Rewrite, restore or remove each, or check it and run `cairn loss dismiss PATH`\n",
         files.size(), files.size() == 1 ? "" : "s");

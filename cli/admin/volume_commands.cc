@@ -57,6 +57,11 @@ void AddVolumeFlags(CLI::App& command) {
     command.add_option(flag.name)->description(flag.help)->type_name(flag.type);
   command.add_option("--servers", "The only servers for its chunks, such as cs1,cs2,cs3; or all")
       ->type_name("LIST");
+  command
+      .add_option("--write-behind",
+                  "Whether mounts with -o write_behind may queue changes in it (default: on)")
+      ->type_name("on|off")
+      ->check(CLI::IsMember({"on", "off"}).description(""));
   command.add_option("--owner", "Owner of the volume's top directory")->type_name("UID:GID");
 }
 
@@ -88,6 +93,8 @@ Result<VolumeSettings> ReadVolumeFlags(Context& context, AdminClient& admin, con
     CAIRN_ASSIGN_OR_RETURN(const uint64_t value, flag.parse(text == "none" ? "0" : text, options));
     flag.store(settings, value);
   }
+  if (command.count("--write-behind") != 0)
+    settings.set_write_behind(command["--write-behind"]->as<std::string>() == "on");
   if (command.count("--owner") != 0) {
     const auto owner = ParseOwnership(command["--owner"]->as<std::string>());
     if (!owner.ok()) return owner.status().WithContext("--owner");
@@ -125,6 +132,7 @@ std::string VolumeTable(const proto::VolumesResponse& response) {
                         limit(volume.bytes_per_second(), ExactRate), servers.empty() ? "all" : servers);
   }
   for (const auto& volume : response.volumes()) {
+    if (volume.no_write_behind()) text += "/" + volume.name() + " forbids write_behind\n";
     if (volume.snapshot_bytes() != 0)
       text += SnapshotSpaceText("/" + volume.name(), volume.snapshot_bytes(), volume.snapshot_quota_bytes());
   }

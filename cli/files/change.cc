@@ -129,7 +129,10 @@ void RegisterChangeCommands(CLI::App& app, Context& context) {
     ForEachPath(context, "sync", *sync_paths, [&context](const ClusterPath& where) -> Status {
       CAIRN_ASSIGN_OR_RETURN(const Entry entry, where.Resolve(true));
       if (entry.attr.type == FileType::kDirectory) {
-        CAIRN_RETURN_IF_ERROR(SyncBelow(context, where, entry.attr.inode).WithContext(where.path));
+        // Also has mounts with write_behind send what they have queued below it.
+        const Status lost = where.client->ReportRollbacks(where.caller, entry.attr.inode);
+        const Status synced = SyncBelow(context, where, entry.attr.inode).WithContext(where.path);
+        CAIRN_RETURN_IF_ERROR(lost.ok() ? synced : lost);
         return where.client->ReportRollbacks(where.caller, entry.attr.inode);
       }
       if (entry.attr.type != FileType::kRegular) return where.client->FsyncInode(entry.attr.inode).WithContext(where.path);

@@ -44,6 +44,13 @@ void PrintMount(Context& context, const nlohmann::json& mount) {
     out << fmt::format("  {} written through relays, {} writes sent again\n", HumanBytes(relayed), mount.value("relay_fallbacks", uint64_t{0}));
   if (const auto renames = mount.value("unsynced_renames", uint64_t{0}); renames != 0)
     out << fmt::format("  renames that replaced a file without a sync: {}; the mount's log names them\n", renames);
+  if (const auto queue = mount.value("queue", nlohmann::json::object()); !queue.empty()) {
+    const auto count = [&](const char* key) { return queue.value(key, uint64_t{0}); };
+    out << fmt::format("  write_behind: {} changes with {} are queued, {} were sent\n", count("changes"), HumanBytes(count("bytes")), count("sent"));
+    if (count("discarded") != 0)
+      out << fmt::format("  {} queued changes were discarded, last because {}; the mount's log names all\n", count("discarded"), EscapeLine(queue.value("discard_reason", "")));
+    for (const std::string& change : queue.value("last_discarded", std::vector<std::string>())) out << "    " << EscapeLine(change) << "\n";
+  }
   for (const auto& server : mount["servers_down"]) out << "  " << EscapeLine(server.get<std::string>()) << " is down\n";
   for (const auto& request : mount["waiting"]) {
     if (request["ms"].get<int64_t>() < 1'000) continue;

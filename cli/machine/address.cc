@@ -53,7 +53,7 @@ class MachineMover {
     if (changes_.dry_run()) return Status::Ok();
     CAIRN_RETURN_IF_ERROR(SettleMachine(changes_));
     // They may have failed at boot, for want of a master.
-    return state_.roles().client() ? SetUpMounts(changes_, "") : Status::Ok();
+    return state_.roles().client() ? SetUpMounts(changes_, "", /*write_behind=*/false) : Status::Ok();
   }
 
  private:

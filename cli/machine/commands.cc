@@ -319,6 +319,8 @@ void AddMachinePlanOptions(CLI::App& command, MachinePlan& plan) {
   add("--disk", plan.disks, "DIR",
       "Store chunks in these directories, one per disk: empty ones, or this cluster's");
   add("--mount", plan.mount_point, "DIR", "Mount the cluster here, also at boot");
+  command.add_flag("--write-behind", plan.write_behind, "Give that mount the option write_behind")
+      ->needs("--mount");
   add("--name", plan.name, "NAME", "The machine's name (default: its short host name)");
   add("--address", plan.host, "HOST",
       "Name or IP address at which the others reach it (default: by its routes)");

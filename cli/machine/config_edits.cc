@@ -231,6 +231,25 @@ std::string SetFstabSource(const std::string& fstab, const std::string& mount_po
   return JoinEdited(lines);
 }
 
+std::string AddFstabOption(const std::string& fstab, const std::string& mount_point,
+                           const std::string& option) {
+  EditedLines lines = SplitForEditing(fstab);
+  for (EditedLine& line : lines) {
+    if (!FstabEntryAt(line.text, mount_point)) continue;
+    std::istringstream fields(line.text + " ");
+    std::string skipped;
+    std::string options;
+    fields >> skipped >> skipped >> skipped >> options;
+    if (options.empty()) {
+      line.text += " " + option;
+    } else if (("," + options + ",").find("," + option + ",") == std::string::npos) {
+      line.text.insert(static_cast<size_t>(fields.tellg()), "," + option);
+    }
+    break;
+  }
+  return JoinEdited(lines);
+}
+
 std::string MountUnitName(const std::string& mount_point) {
   std::string name;
   for (const char c : mount_point.substr(1)) {

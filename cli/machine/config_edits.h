@@ -46,6 +46,8 @@ std::optional<FstabEntry> FindFstabEntry(const std::string& fstab, const std::st
 // Changes only the source of a line that exists, or adds one. Without a source, removes the line.
 std::string SetFstabSource(const std::string& fstab, const std::string& mount_point,
                            const std::optional<std::string>& source);
+std::string AddFstabOption(const std::string& fstab, const std::string& mount_point,
+                           const std::string& option);
 // As `systemd-escape --path --suffix=mount`, for a normal absolute path other than the root.
 std::string MountUnitName(const std::string& mount_point);
 

@@ -46,9 +46,20 @@ Status WriteFstabLine(MachineChanges& changes, const std::string& point) {
   return changes.SaveState();
 }
 
+Status AddWriteBehind(MachineChanges& changes, const std::string& point, bool may_be_mounted) {
+  CAIRN_ASSIGN_OR_RETURN(const auto fstab, ReadExactFile(kFstabFile));
+  const std::string edited = AddFstabOption(fstab.value_or(""), point, "write_behind");
+  if (edited == fstab) return Status::Ok();
+  if (may_be_mounted)
+    changes.Warn(fmt::format("a running mount keeps its options; unmount {} and mount it again", point));
+  CAIRN_RETURN_IF_ERROR(changes.Begin(kReloadUnitsMark));
+  return changes.Step(fmt::format("give {} the option write_behind in {}", point, kFstabFile),
+                      [&] { return RewriteFile(kFstabFile, edited); });
+}
+
 }  // namespace
 
-Status SetUpMounts(MachineChanges& changes, const std::string& mount_point) {
+Status SetUpMounts(MachineChanges& changes, const std::string& mount_point, bool write_behind) {
   if (changes.Pending(kRemountMark)) {
     // They still have an earlier identity, or know no master that is left.
     CAIRN_RETURN_IF_ERROR(DetachHangingMounts(changes));
@@ -57,10 +68,11 @@ Status SetUpMounts(MachineChanges& changes, const std::string& mount_point) {
     if (!stopped.ok()) changes.Warn(stopped.message() + "; then repeat the command");
   }
   if (!mount_point.empty()) {
-    if (!KeysWrittenBySetUp(changes.state(), "fstab").contains(mount_point))
-      CAIRN_RETURN_IF_ERROR(CreateMachineDirectory(changes, mount_point));
+    const bool known = KeysWrittenBySetUp(changes.state(), "fstab").contains(mount_point);
+    if (!known) CAIRN_RETURN_IF_ERROR(CreateMachineDirectory(changes, mount_point));
     changes.state().set_mount_point(mount_point);
     CAIRN_RETURN_IF_ERROR(WriteFstabLine(changes, mount_point));
+    if (write_behind) CAIRN_RETURN_IF_ERROR(AddWriteBehind(changes, mount_point, known));
   }
   CAIRN_RETURN_IF_ERROR(WriteMastersToFstab(changes));
   CAIRN_ASSIGN_OR_RETURN(auto points, MountPointsOfMachine(changes.state()));

@@ -10,7 +10,7 @@
 namespace cairn::cli {
 
 // Adds `mount_point`, unless it is empty, and starts all.
-Status SetUpMounts(MachineChanges& changes, const std::string& mount_point);
+Status SetUpMounts(MachineChanges& changes, const std::string& mount_point, bool write_behind);
 // For the next boot. Running mounts learn of masters by themselves.
 Status WriteMastersToFstab(MachineChanges& changes);
 // Tries all, and fails if one is busy.

@@ -25,6 +25,7 @@ struct MachinePlan {
   // Paths are absolute and normal.
   std::vector<std::string> disks;
   std::string mount_point;
+  bool write_behind = false;
   std::string backup_directory;
   proto::MachineRoles roles;
   std::function<Status()> when_master_serves;  // of a recovery; may be empty

@@ -497,7 +497,7 @@ class MachineSetUp {
     if (master) CAIRN_RETURN_IF_ERROR(changes_.Disable(kSyncTimer));
     if (plan_.roles.chunkserver()) CAIRN_RETURN_IF_ERROR(SetUpChunkserver(changes_, plan_, view_));
     if (plan_.roles.gateway()) CAIRN_RETURN_IF_ERROR(SetUpGateway(changes_, plan_));
-    return plan_.roles.client() ? SetUpMounts(changes_, plan_.mount_point) : Status::Ok();
+    return plan_.roles.client() ? SetUpMounts(changes_, plan_.mount_point, plan_.write_behind) : Status::Ok();
   }
 
   Status EnrolAndStart() {

@@ -23,6 +23,7 @@ void FollowMoves(const proto::LayoutResult& fresh, std::vector<ChunkPlace>* cach
 void LeaseCache::ApplyReply(const proto::Request& request, const proto::Reply& reply, bool sent_again) {
   std::lock_guard lock(mu_);
   for (const proto::Lease& lease : reply.leases()) GrantLocked(lease);
+  if (request.lease().for_queue()) written_directories_.insert(InodeId(request.lease().inode()));
   const auto code = static_cast<StatusCode>(reply.status().code());
   if (request.has_accessed()) {
     // Also when it was refused (an old master, a full disk): it is not told again. What the master made of the time is seen with
@@ -54,6 +55,8 @@ void LeaseCache::ApplyReply(const proto::Request& request, const proto::Reply& r
     if (node != nullptr) node->held.reset();  // told before, or given back with the lease
   }
   // Only the results of mutations are kept for a repetition.
+  // Its recall must find that it is a directory, and a queued file that it is empty.
+  if (sent_again && request.queued().new_inode() != 0) StoreAttrLocked(reply.entry().attr());
   if (sent_again && reply.log_index() != 0) return DoubtLocked(request, reply);
   switch (reply.result_case()) {
     case proto::Reply::kEntry:

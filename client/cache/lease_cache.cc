@@ -218,6 +218,27 @@ int64_t LeaseCache::ExposeAbsence(InodeId parent) {
   return ExposeLocked(*node->directory);
 }
 
+void LeaseCache::NoteNamesExposed(InodeId directory) {
+  std::lock_guard lock(mu_);
+  Node* node = HeldLocked(directory);
+  if (node == nullptr) return;
+  if (!node->directory) node->directory = std::make_unique<Directory>();
+  node->directory->kernel_until_ns = std::max(node->directory->kernel_until_ns, valid_until_ns_());
+  written_directories_.insert(directory);
+}
+
+std::vector<std::pair<InodeId, uint64_t>> LeaseCache::WrittenDirectories() {
+  std::lock_guard lock(mu_);
+  std::vector<std::pair<InodeId, uint64_t>> leases;
+  std::erase_if(written_directories_, [&](InodeId inode) {
+    const Node* node = HeldLocked(inode);
+    if (node == nullptr || node->lease.kind != LeaseKind::kWrite) return true;
+    leases.emplace_back(inode, node->lease.number);
+    return false;
+  });
+  return leases;
+}
+
 int64_t LeaseCache::ExposeLocked(Directory& directory) const {
   const int64_t now = clock_->NowNanos();
   if (now < directory.quiet_from_ns) return 0;

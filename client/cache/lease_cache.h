@@ -112,6 +112,11 @@ class LeaseCache {
   // The same for an absent name, whichever: a directory whose names are all known answers without a record of it.
   int64_t ExposeAbsence(InodeId parent);
 
+  // The kernel was given names in a directory before its lease came.
+  void NoteNamesExposed(InodeId directory);
+  // Those with a write lease, and its number.
+  std::vector<std::pair<InodeId, uint64_t>> WrittenDirectories();
+
   // From the stream, in order.
   // `sent_again`: the master may have answered the request before, on a stream that broke, and says now what was true then. Others may
   // have changed it since, and a lease that came meanwhile covers only what is true now.
@@ -280,6 +285,7 @@ class LeaseCache {
   Lru<InodeId, Node> covered_;
   std::unordered_map<InodeId, size_t> covers_;  // how many of covered_ rest on each; never 0
   std::vector<Exposure> uncovered_;
+  std::set<InodeId> written_directories_;  // and some whose write lease has ended
   size_t max_own_leases_;  // of nodes_; max_leases_ bounds both together
   bool master_covers_ = true;
   uint64_t next_tenure_ = 1;

@@ -36,7 +36,12 @@ void HandleTable::CountIfSure(const OpenHandle& handle, int change) const {
   handle.file->failures.sure_handles += change;
 }
 
-Handle HandleTable::Add(HandlePtr handle) {
+Handle HandleTable::Reserve() {
+  const MutexLock lock(mu_);
+  return static_cast<Handle>(next_handle_++);
+}
+
+Handle HandleTable::Add(HandlePtr handle, Handle reserved) {
   CountIfSure(*handle, 1);
   {
     OpenFile& file = *handle->file;
@@ -46,7 +51,7 @@ Handle HandleTable::Add(HandlePtr handle) {
     handle->master_losses_seen = file.master_losses.load();
   }
   MutexLock lock(mu_);
-  const uint64_t number = next_handle_++;
+  const uint64_t number = reserved == Handle::kNone ? next_handle_++ : static_cast<uint64_t>(reserved);
   by_number_.emplace(number, std::move(handle));
   return static_cast<Handle>(number);
 }

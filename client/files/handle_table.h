@@ -33,7 +33,9 @@ class HandleTable {
   HandleTable(ClientRules rules, bool caller_reports_losses)
       : rules_(rules), caller_reports_losses_(caller_reports_losses) {}
 
-  Handle Add(HandlePtr handle);
+  // A number for a handle that is added later.
+  Handle Reserve();
+  Handle Add(HandlePtr handle, Handle reserved = Handle::kNone);
   // Both return null if the handle is not open.
   HandlePtr Find(Handle handle);
   HandlePtr Remove(Handle handle);

@@ -29,6 +29,8 @@ class LeaseEvictor {
   void EvictIfOverBound();
   // Gives back all of them, also those in use, and waits for the master.
   void ReleaseReadLeases();
+  // The same for these, with their numbers. A write lease goes without a commit.
+  void Release(const std::vector<std::pair<InodeId, uint64_t>>& leases);
 
   // Ends a lease that is marked as recalled, on a file that was not open a moment ago or on another inode.
   // The caller invalidates what is returned.
@@ -39,7 +41,6 @@ class LeaseEvictor {
 
  private:
   void Evict();
-  void Release(const std::vector<std::pair<InodeId, uint64_t>>& leases);
 
   LeaseCache* const cache_;
   ShutdownState* const shutdown_;

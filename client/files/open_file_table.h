@@ -36,6 +36,7 @@ class OpenFileTable {
     ~Leaving() {
       if (!inodes_.empty()) table_->EndLeaving(inodes_);
     }
+    Leaving(Leaving&& other) noexcept : table_(other.table_), inodes_(std::exchange(other.inodes_, {})) {}
     Leaving(const Leaving&) = delete;
     Leaving& operator=(const Leaving&) = delete;
 

@@ -49,7 +49,8 @@ void RecallHandler::OnRecall(const proto::Recall& recall) {
                          item.keep() == proto::LEASE_READ ? LeaseKind::kRead : LeaseKind::kNone);
     if (item.keep() == proto::LEASE_NONE && !item.deleting() && !item.for_room())
       cache_->NoteContended(InodeId(item.inode()));
-    const bool flushes = cache_->Lease(InodeId(item.inode())).kind == LeaseKind::kWrite;
+    const bool queued = queued_ != nullptr && queued_->OnRecall(item);
+    const bool flushes = queued || cache_->Lease(InodeId(item.inode())).kind == LeaseKind::kWrite;
     if (flushes) ++flushing_;
     (flushes ? flushers_.get() : workers_)->Run([this, item, flushes] {
       const InterruptScope scope([this] { return shutdown_->GaveUp(); });
@@ -107,16 +108,25 @@ uint64_t RecallHandler::FinishRecall(const proto::RecallItem& item, proto::Recal
 
 void RecallHandler::HandleRecall(const proto::RecallItem& item) {
   const InodeId inode(item.inode());
+  const bool sent = queued_ != nullptr && queued_->AwaitQueued(item);
   if (const FilePtr file = files_->Find(inode)) return ReturnLease(file, item);
+  const std::optional<NodeView> view = sent ? cache_->Peek(inode) : std::nullopt;
+  const bool complete_directory = view && view->attr.type == FileType::kDirectory;
   proto::RecallReply answer;
   answer.set_keep(proto::LEASE_NONE);
-  if (MayReadOn(item) && cache_->Lease(inode).kind == LeaseKind::kRead) {
-    cache_->Lower(inode, item.number());  // it is lowered already
+  if (MayReadOn(item) && (complete_directory || cache_->Lease(inode).kind == LeaseKind::kRead)) {
+    cache_->Lower(inode, item.number());  // a file's is lowered already
     answer.set_keep(proto::LEASE_READ);
   } else {
     // Also a write lease that nobody used (its caller gave up): the master has to recover what it announced.
     const auto reason = item.for_room() ? LeaseEvictor::Reason::kRoom : LeaseEvictor::Reason::kConflict;
     kernel_->InvalidateExposure(evictor_->Drop(inode, item.number(), reason));
+  }
+  // Also for a lease that was lowered here: this answer may overtake that request.
+  if (complete_directory) {
+    answer.mutable_commit()->set_inode(item.inode());
+    answer.mutable_commit()->set_lease(item.number());
+    answer.mutable_commit()->set_keep(answer.keep());
   }
   FinishRecall(item, std::move(answer));
 }

@@ -47,6 +47,18 @@
 
 namespace cairn::client {
 
+// Changes that a mount has queued under a lease (client/behind). The first two are called by the session's
+// reader, and must not block.
+class QueuedWork {
+ public:
+  virtual ~QueuedWork() = default;
+  virtual void OnGreeted(const proto::HelloReply& reply) = 0;
+  // Nothing more is queued under the lease. True if its return will have to wait.
+  virtual bool OnRecall(const proto::RecallItem& item) = 0;
+  // For a bounded time. False: the changes are being discarded.
+  virtual bool AwaitQueued(const proto::RecallItem& item) = 0;
+};
+
 class RecallHandler {
  public:
   // A recalled write lease that is in use stays until `burst` after its grant, as long as operations are less
@@ -62,6 +74,11 @@ class RecallHandler {
                 CommitSender* commits, LeaseEvictor* evictor, Scheduler* workers, ClientRules rules,
                 Options options);
 
+  // Before the session starts.
+  void SetQueuedWork(QueuedWork* queued) { queued_ = queued; }
+  void OnGreeted(const proto::HelloReply& reply) {
+    if (queued_ != nullptr) queued_->OnGreeted(reply);
+  }
   // Marks the leases as recalled and hands them to the workers. Does not block.
   void OnRecall(const proto::Recall& recall);
   // Finishes the recalls of write leases. Call it after the last OnRecall.
@@ -114,6 +131,7 @@ class RecallHandler {
   Scheduler* const workers_;
   const ClientRules rules_;
   const Options options_;
+  QueuedWork* queued_ = nullptr;
   std::atomic<uint64_t> count_{0};
   std::atomic<int> flushing_{0};  // unanswered recalls of write leases
 

@@ -74,6 +74,7 @@ void ClientHandover::WriteBackMappedPages() { client_.mapped_.WriteBackAll(); }
 void ClientHandover::WithdrawLockWaits() { client_.locks_.WithdrawWaits(); }
 
 Status ClientHandover::Settle() {
+  CAIRN_RETURN_IF_ERROR(client_.StopQueueing());
   const std::vector<FilePtr> files = client_.files_.All();
   if (std::ranges::any_of(files, IsWithinAppend))
     return {StatusCode::kWouldBlock, "a program is in the middle of an append"};

@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "client/files/open_file.h"
+#include "client/impl/write_behind_client.h"
 #include "client/io/data_options.h"
 #include "client/transactions/tree_sync.h"
 #include "common/identity/keyring.h"
@@ -138,13 +139,26 @@ ClientImpl::ClientImpl(ClientParts parts)
       trash_(&master_),
       policies_(&master_),
       records_({this, &session_, &cache_, &master_, &written_, &handles_, &gate_, &runner_, &pacer_, &syncs_,
-                &writes_, session_.master_clock(), parts.service_rules}) {}
+                &writes_, session_.master_clock(), parts.service_rules}) {
+  if (!parts.options.write_behind) return;
+  behind_ = std::make_unique<WriteBehind>(
+      parts.clock, parts.options.request_timeout_ms,
+      DirectoryLeases::Ports{nullptr, &session_, &cache_, &master_, &shutdown_, parts.clock,
+                             parts.service_rules},
+      ChangeSender::Ports{nullptr, nullptr, &session_, &cache_, &files_, &handles_, &kernel_, &evictor_,
+                          &lookups_, &rename_sync_, &names_, &writes_, &attribute_writer_, &opens_,
+                          parts.service_rules},
+      LocalChanges::Ports{nullptr, nullptr, &session_, &cache_, &handles_, &attributes_, &removed_, servers_,
+                          this, parts.clock});
+  recalls_.SetQueuedWork(&behind_->leases);
+}
 
 Result<std::unique_ptr<ClientImpl>> ClientImpl::Start(ClientParts parts) {
   if (parts.options.hard) parts.options.request_timeout_ms = kNoTimeLimitMs;
   auto make_data_path = std::move(parts.make_data_path);
   const ClientOptions options = parts.options;
-  std::unique_ptr<ClientImpl> client(new ClientImpl(std::move(parts)));
+  std::unique_ptr<ClientImpl> client(options.write_behind ? new WriteBehindClient(std::move(parts))
+                                                          : new ClientImpl(std::move(parts)));
   if (options.inherited != nullptr) {
     client->session_.Inherit(*options.inherited);
   } else {

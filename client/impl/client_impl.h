@@ -76,7 +76,9 @@
 
 namespace cairn::client {
 
-class ClientImpl final : public Client {
+struct WriteBehind;
+
+class ClientImpl : public Client {
  public:
   static Result<std::unique_ptr<ClientImpl>> Start(ClientParts parts);
   ~ClientImpl() override;
@@ -282,7 +284,10 @@ class ClientImpl final : public Client {
   Session& session_for_tests() { return session_; }
   LeaseCache& cache_for_tests() { return cache_; }
 
- private:
+ protected:
+  // Sends what is queued, and queues nothing for a while.
+  virtual Status StopQueueing() { return Status::Ok(); }
+
   void NameWriter(Handle handle) {
     if (const HandlePtr open = handles_.Find(handle); open && open->flags.write) NoteWriter(*open);
   }
@@ -353,6 +358,7 @@ class ClientImpl final : public Client {
   Objects objects_{&session_, &master_, &opens_, &syncs_};
   ReplicaClient replicas_{{&handles_, &reads_, &pacer_, &master_, servers_}};
   FeedClient feed_{this, &master_};
+  std::unique_ptr<WriteBehind> behind_;  // null without ClientOptions::write_behind
 };
 
 }  // namespace cairn::client

@@ -39,7 +39,10 @@ class SessionEvents final : public SessionObserver {
   void OnRecall(const proto::Recall& recall) override;
   void OnReconfigured(const proto::Reconfigured& notice) override;
   void OnServers(const google::protobuf::RepeatedPtrField<proto::ServerAddress>& servers) override;
-  void OnGreeted(const proto::HelloReply& reply) override { cache_->SetMaster(reply); }
+  void OnGreeted(const proto::HelloReply& reply) override {
+    cache_->SetMaster(reply);
+    recalls_->OnGreeted(reply);
+  }
   void OnResumed(const proto::HelloReply& reply, bool restarted, bool lost_tail) override;
   void OnSessionLost() override;
   void OnCommandsLost() override;

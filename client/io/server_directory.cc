@@ -7,6 +7,7 @@ namespace cairn::client {
 void ServerDirectory::Update(const std::vector<ServerEntry>& servers) {
   std::lock_guard lock(mu_);
   for (const ServerEntry& entry : servers) servers_[entry.server] = entry;
+  any_down_ = std::ranges::any_of(servers_, [](const auto& known) { return !known.second.alive; });
 }
 
 std::optional<ServerEntry> ServerDirectory::Find(ServerId server) const {

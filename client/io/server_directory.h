@@ -38,6 +38,7 @@ class ServerDirectory {
   std::optional<ServerEntry> Find(ServerId server) const;
   std::string AddressOf(ServerId server) const;  // empty: not known
   std::vector<ServerEntry> All() const;
+  bool AnyDown() const { return any_down_; }
   // "cs3 (10.0.0.3:9410)", or "cs3" when nothing else is known: for messages to people.
   std::string Describe(ServerId server) const;
   // What speaks for and against reading from it, given the client's machine, rack and zone.
@@ -55,6 +56,7 @@ class ServerDirectory {
   mutable Laggards laggards_;
   mutable net::TransferWindow read_window_;
   mutable HedgeBudget hedges_;
+  std::atomic<bool> any_down_{false};
   mutable std::mutex mu_;
   std::unordered_map<ServerId, ServerEntry> servers_;  // guarded by mu_
 };

@@ -25,7 +25,8 @@ bool OnlyGivesRights(const NodeView& view, uint32_t mode) {
   return (before & ~mode) == 0 && (mode & ~before & ~kRights) == 0 && !view.has_xattrs;
 }
 
-// Empty unless `acl` has the entries of owner, group and others alone (linux/posix_acl_xattr.h).
+}  // namespace
+
 std::optional<uint32_t> RightsOfMinimalAcl(std::string_view acl) {
   using namespace std::string_view_literals;
   constexpr size_t kEntryBytes = 8;
@@ -39,8 +40,6 @@ std::optional<uint32_t> RightsOfMinimalAcl(std::string_view acl) {
   }
   return rights;
 }
-
-}  // namespace
 
 AttributeWriter::AttributeWriter(Session* session, LeaseCache* cache, MasterCalls* master,
                                  WrittenFileSet* written, OpenFileTable* files, HandleTable* handles,
@@ -149,6 +148,13 @@ Result<std::optional<Entry>> AttributeWriter::HoldAttributes(const Caller& calle
   held.atime = change.atime_now ? now : change.atime;
   held.mtime = change.mtime_now ? now : change.mtime;
   if (change.mode) held.add_mode = *change.mode & ~view->attr.mode;
+  Hold(file, held);
+  // The session may have been lost in between; the master then decides anew.
+  const Entry entry = attributes_->EntryOf(file->inode, nullptr);
+  return entry.attr.inode == file->inode ? std::optional(entry) : std::nullopt;
+}
+
+void AttributeWriter::Hold(const FilePtr& file, const HeldAttributes& held) {
   const TimeSpec buffered = file->data->Mtime();
   {
     MutexLock lock(file->mu);
@@ -160,9 +166,17 @@ Result<std::optional<Entry>> AttributeWriter::HoldAttributes(const Caller& calle
   }
   cache_->SetHeld(file->inode, held);
   written_->Mark(file, /*unsynced=*/false);
-  // The session may have been lost in between; the master then decides anew.
-  const Entry entry = attributes_->EntryOf(file->inode, nullptr);
-  return entry.attr.inode == file->inode ? std::optional(entry) : std::nullopt;
+}
+
+Status AttributeWriter::HoldTimes(const FilePtr& file, const HeldAttributes& times) {
+  CAIRN_RETURN_IF_ERROR(session_->WaitLeasesValid(request_timeout_ms_));
+  CAIRN_ASSIGN_OR_RETURN(const FileUse use, gate_->EnterIfHolding(file, DeadlineAfter(request_timeout_ms_)));
+  if (!use || use.lease().kind != LeaseKind::kWrite)
+    return {StatusCode::kLeaseLost, "the lease of inode " + ToString(file->inode) + " was lost"};
+  std::unique_lock order(file->order_mu, std::defer_lock);
+  CAIRN_RETURN_IF_ERROR(LockInterruptibly(order));
+  Hold(file, times);
+  return Status::Ok();
 }
 
 bool AttributeWriter::DecidesAlone(const NodeView& view, const Caller& caller,

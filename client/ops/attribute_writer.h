@@ -34,6 +34,9 @@
 
 namespace cairn::client {
 
+// Empty unless `acl` has the entries of owner, group and others alone (linux/posix_acl_xattr.h).
+std::optional<uint32_t> RightsOfMinimalAcl(std::string_view acl);
+
 class AttributeWriter {
  public:
   AttributeWriter(Session* session, LeaseCache* cache, MasterCalls* master, WrittenFileSet* written,
@@ -49,7 +52,12 @@ class AttributeWriter {
   Result<bool> HoldModeOfAcl(const Caller& caller, InodeId inode, const std::string& name,
                              const std::string& value, uint32_t flags);
 
+  // Gives a new file the times that its program was shown. kLeaseLost without its write lease.
+  Status HoldTimes(const FilePtr& file, const HeldAttributes& times);
+
  private:
+  // Inside the gate, with order_mu.
+  void Hold(const FilePtr& file, const HeldAttributes& held);
   // The file after a change that the holder of its lease may make alone; nullopt: the master decides.
   Result<std::optional<Entry>> HoldAttributes(const Caller& caller, const FilePtr& file,
                                               const SetAttributes& change);

@@ -180,6 +180,13 @@ void NamespaceOps::NameRemoved(const proto::RemoveResult& result, const Attribut
   const bool same = cached.inode == inode;
   if (gone.type() != proto::REGULAR) return removed_->Add(FromProto(gone), same ? target : "");
   removed_->Add(same ? cached : FromProto(gone));
+  FileRemoved(result);
+}
+
+void NamespaceOps::FileRemoved(const proto::RemoveResult& result) {
+  const proto::Attr& gone = result.has_replaced_attr() ? result.replaced_attr() : result.inode_attr();
+  const InodeId inode(gone.inode());
+  if (gone.nlink() != 0) return;
   const FilePtr file = files_->Find(inode);
   if (result.orphaned()) {
     const OpenFileTable::Leaving leaving = files_->MarkOrphan(inode, file.get());

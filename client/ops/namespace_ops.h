@@ -37,6 +37,9 @@ class NamespaceOps {
   Status Rename(const Caller& caller, InodeId parent, const std::string& name, InodeId new_parent,
                 const std::string& new_name, uint32_t flags);
 
+  // After an unlink or rename that took the name of a regular file.
+  void FileRemoved(const proto::RemoveResult& result);
+
  private:
   using RemovalRequest = std::function<proto::Request(InodeId checked, bool open_here)>;
 

@@ -84,16 +84,25 @@ Result<Created> OpenOps::SendCreate(const Caller& caller, const proto::CreateOp&
   CAIRN_ASSIGN_OR_RETURN(const proto::Reply reply, master_->CallAs(caller, std::move(request), on_reply));
   opened->caller = caller;
   opened->flags = flags;
-  opened->appends.created_file = true;
-  opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
-  if (flags.write) written_->Mark(opened->file);
+  const Handle handle = AddCreated(std::move(opened));
   const proto::Attr& attr = reply.entry().attr();
   Created created;
   created.entry =
       op.staged() ? Entry{.attr = FromProto(attr)}
                   : attributes_->NamedEntry(InodeId(op.parent()), op.name(), InodeId(attr.inode()), &attr);
-  created.handle = handles_->Add(std::move(opened));
+  created.handle = handle;
   return created;
+}
+
+Handle OpenOps::AddCreated(HandlePtr opened, Handle reserved) {
+  opened->appends.created_file = true;
+  opened->opened_tenure = cache_->Lease(opened->file->inode).tenure;
+  if (opened->flags.write) written_->Mark(opened->file);
+  return handles_->Add(std::move(opened), reserved);
+}
+
+void OpenOps::Abandon(Handle handle) {
+  if (const HandlePtr open = handles_->Remove(handle)) (void)holds_->ReleaseFile(open->file);  // as in Close
 }
 
 Result<Created> OpenOps::CreateStaged(const Caller& caller, InodeId directory, Staging staging) {

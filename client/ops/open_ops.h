@@ -44,6 +44,10 @@ class OpenOps {
   // It will get no name: Close frees its quota at once instead of with the next write-back.
   void DropAtClose(Handle staged);
 
+  // For write-behind: registers the handle of a file that was just created, and drops one without a flush.
+  Handle AddCreated(HandlePtr opened, Handle reserved = Handle::kNone);
+  void Abandon(Handle handle);
+
  private:
   Result<Created> SendCreate(const Caller& caller, const proto::CreateOp& op, OpenFlags flags);
   // For a file whose handle is counted already. Afterwards the master knows, or will ask, that it is open

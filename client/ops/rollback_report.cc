@@ -50,6 +50,13 @@ Status ReportRollbacksBelow(MasterCalls& master, const Caller& caller, InodeId t
     *op.mutable_told() = page.files();
     if (!AskForRollbacks(master, caller, op).ok()) break;  // the rest is reported once more
   }
+  if (pages.front().first_is_directory()) {
+    return {StatusCode::kIoError,
+            fmt::format(
+                "a mount with write_behind may have lost its last changes in {}{}; repeat the work. This is "
+                "reported once; an administrator sees all with `cairn loss list`",
+                pages.front().first_path(), files == 1 ? "" : fmt::format(" and {} more", files - 1))};
+  }
   return {
       StatusCode::kIoError,
       fmt::format("{}{} lost, or may have lost, unsynced writes in a power cut; check or rewrite {}. This is "

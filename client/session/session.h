@@ -325,6 +325,9 @@ class Session {
 };
 
 class Session::Ticket {
+ public:
+  uint64_t number() const { return call_->message->request().number(); }
+
  private:
   friend class Session;
   std::shared_ptr<Pending> call_;

@@ -46,6 +46,11 @@ class SessionRights {
     return caller.uid != user_.uid;
   }
 
+  // Whether the master takes the caller as given, and all that the session sees may be written.
+  bool TakesAsIs(const Caller& caller) const {
+    return !pinned_ && !partly_read_only_ && !(caller.uid == 0 && squash_root_) &&
+           !(squash_root_ && caller.capabilities.value_or(0) != 0);
+  }
   bool lacks_volumes() const { return lacks_volumes_; }
 
  private:

@@ -25,6 +25,7 @@ proto::RolledBackFile DescribeRollback(const MetaReader& meta, const RollbackPag
   proto::RolledBackFile shown;
   shown.set_inode(file.inode.value());
   shown.set_path(PathOf(meta, file.inode));
+  shown.set_directory(IsDirectory(file.record));
   shown.set_unix_seconds(rollback.when().seconds());
   shown.set_size_before(rollback.size_before());
   shown.set_size(file.record.size());
@@ -85,8 +86,8 @@ void RollbackAdmin::FillStatus(proto::StatusResponse* status) const {
   status->set_rolled_back_files(files);
   if (files != 0) {
     status->add_warnings(
-        fmt::format("{} file{} lost, or may have lost, unsynced writes in a power cut: see `cairn loss list "
-                    "--rolled-back`",
+        fmt::format("{} file{} lost, or may have lost, unsynced writes in a power cut or with a mount's "
+                    "queue: see `cairn loss list --rolled-back`",
                     files, files == 1 ? "" : "s"));
   }
   if (deps_.power_cuts.Searching())

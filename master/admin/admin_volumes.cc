@@ -38,6 +38,7 @@ proto::VolumeInfo DescribeVolume(const VolumeAdmin::Deps& deps, const proto::Vol
   info.set_id(volume.id());
   info.set_name(volume.name());
   info.set_requests_per_second(volume.requests_per_second());
+  info.set_no_write_behind(volume.no_write_behind());
   info.set_bytes_per_second(volume.bytes_per_second());
   const proto::QuotaInfo quota = QuotaOf(deps.meta, root);
   info.set_used_bytes(quota.used_bytes());
@@ -70,6 +71,7 @@ std::string VolumeSettingsText(const proto::VolumeSettings& settings) {
   add(settings.has_write_quorum(), "write_quorum", settings.write_quorum());
   add(settings.has_requests_per_second(), "requests_per_second", settings.requests_per_second());
   add(settings.has_bytes_per_second(), "bytes_per_second", settings.bytes_per_second());
+  add(settings.has_write_behind(), "write_behind", settings.write_behind() ? 1 : 0);
   add(settings.has_uid(), "uid", settings.uid());
   add(settings.has_gid(), "gid", settings.gid());
   std::string servers;

@@ -227,7 +227,7 @@ Components::Components(CoreOptions core_options, MetadataLog& metadata_log, cons
       lease_returns(
           {options, time, timers, pipeline, meta, sessions, leases, broker, recoveries, size_changes}),
       requests{.base = {options, log, time, metrics, scheduler, sessions, session_access, to_sessions,
-                        volume_gate, session_volumes},
+                        volume_gate, session_volumes, queue_rules},
                .waits = {options, time, scheduler, pipeline, meta, sessions, forgotten, reconfigurations,
                          recoveries, refusals, delete_ahead, power_cuts},
                .opener = {options, time, seeds, scheduler, meta, ids, servers, commander, repair, refusals,

@@ -273,6 +273,7 @@ struct Components {
   ChunkForks forks;
   DeleteAhead delete_ahead;
   LeaseReturns lease_returns;
+  QueueRules queue_rules{{options, scheduler, meta, space, servers, sessions, leases, broker, delete_ahead}};
   RequestFactory requests;
   LeaseClaims claims;
   SessionHandshake handshake;

@@ -178,6 +178,8 @@ void EffectDispatcher::LoadState() {
         continue;
       }
       deps_.leases.Grant(lease.inode, lease.session, LeaseMode::kWrite, lease.lease, deps_.time.now());
+      if (const auto record = InodeRecordOf(deps_.meta, lease.inode); record && IsDirectory(*record))
+        deps_.leases.MarkDirectory(lease.inode, record->volume());
       ++write_leases;
     }
     deps_.pipeline.KeepLeading();

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 #include "common/check.h"
 #include "common/ids.h"
@@ -38,6 +39,12 @@ class IdAllocator {
 
   // Preconditions: !Exhausted().
   InodeId NextInode() { return InodeId(inodes_.Take()); }
+  // Up to `most` consecutive inode numbers, as first and end. It leaves enough for the rest of the round.
+  std::pair<uint64_t, uint64_t> NextInodes(uint64_t most) {
+    const uint64_t first = inodes_.next;
+    inodes_.next += std::min(most, (inodes_.left() - std::min(inodes_.left(), kSlack)) / 2);
+    return {first, inodes_.next};
+  }
   ChunkId NextChunk() { return ChunkId(chunks_.Take()); }
   Epoch NextEpoch() { return Epoch(epochs_.Take()); }
   SessionId NextSession() { return SessionId(sessions_.Take()); }

@@ -70,6 +70,7 @@ void CreditTable::OnApplied(const Effects& effects) {
 
 void CreditTable::OnGranted(const LeaseChange& lease) {
   Erase(lease.inode);
+  if (lease.directory_in) return;
   // A grant of an earlier term is applied again during the grace period, or at its end while the session is
   // held.
   const Session* writer = deps_.sessions.Find(lease.session);
@@ -84,7 +85,7 @@ void CreditTable::OnGranted(const LeaseChange& lease) {
 
 void CreditTable::Refresh(InodeId file) {
   const SessionId writer = deps_.leases.Writer(file);
-  if (!writer) return;
+  if (!writer || deps_.leases.written_directories().contains(file)) return;
   std::vector<InodeId> quotas = ByteQuotasOf(deps_.meta, file);
   if (quotas.empty()) return Erase(file);
   const auto found = credits_.find(file);

@@ -116,6 +116,12 @@ void DeleteAhead::Prepare(SessionId session, Stream& stream) {
   deps_.timers.At(deps_.time.now() + kKeepNanos, [this, batch = std::move(batch)] { Expire(batch); });
 }
 
+void DeleteAhead::Expect(SessionId session, InodeId inode) {
+  if (!Start(session, inode)) return;
+  deps_.timers.At(deps_.time.now() + kKeepNanos,
+                  [this, inode, procedure = std::weak_ptr(prepared_.at(inode).procedure)] { Expire({{inode, procedure}}); });
+}
+
 // Only what an unlink would delete as it is now: the last name, closed chunks, nobody who writes.
 bool DeleteAhead::Start(SessionId session, InodeId inode) {
   if (prepared_.contains(inode) || deps_.scheduler.inodes().Locked(inode) || WriteLeaseOf(deps_.meta, inode)) return false;

@@ -53,6 +53,8 @@ class DeleteAhead {
 
   // The session removed a file with its chunks, which had the number `entry` in its directory.
   void OnUnlinked(SessionId session, InodeId directory, uint64_t entry);
+  // The session has sent the unlink of this file, behind others.
+  void Expect(SessionId session, InodeId inode);
   // What is prepared and confirmed for the file; null: nothing.
   const DeleteProcedure* Ready(InodeId inode) const;
   // The tombstones of exactly these chunks (sorted) of the file; null: none are prepared.

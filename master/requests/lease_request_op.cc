@@ -12,6 +12,7 @@
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
+#include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -57,6 +58,18 @@ Progress LeaseRequestOp::Try() {
   if (!InodeExists(deps_.meta, inode)) {
     return Fail(Status(StatusCode::kStaleHandle, "inode " + ToString(inode) + " is gone"));
   }
+  if (mode == LeaseMode::kWrite) {
+    const auto record = InodeRecordOf(deps_.meta, inode);
+    const bool directory = record && IsDirectory(*record);
+    if (op.for_queue() != directory) return Fail({StatusCode::kInvalidArgument, "only regular files have write leases"});
+    if (directory) {
+      Status allowed = queues().CheckAllowed(inode);
+      // Whoever can change nothing there must not keep the others out.
+      if (allowed.ok() && !ActsAsOwner(*record, request_.credentials()))
+        allowed = CheckMode(*record, request_.credentials(), kMayWrite | kMayExecute);
+      if (!allowed.ok()) return Fail(allowed);
+    }
+  }
   if (waits_.AwaitsCut(inode)) return Progress::kWaiting;
   const HeldLease* held = deps_.leases.Find(inode, session);
   const bool has_it = held != nullptr && held->mode >= mode && !held->recalled;
@@ -97,6 +110,7 @@ Progress LeaseRequestOp::Try() {
   }
   // A write lease that was lowered before a restart of the master, and came back with it, lies beside readers under recall.
   if (has_it && mode == LeaseMode::kWrite && !deps_.broker.OthersAtMost(inode, session, LeaseMode::kNone, false, id)) return Progress::kWaiting;
+  if (op.for_queue() && mode == LeaseMode::kWrite) return GrantDirectory(inode);
   if (!deps_.forgotten.None()) {  // a writer, too, appends where the file ends
     const Result<proto::LayoutResult> shown = WantedLayout(inode);
     const auto doubt = shown.ok() ? deps_.forgotten.About(inode, shown->chunks()) : std::nullopt;
@@ -139,6 +153,29 @@ Status LeaseRequestOp::EmptyWithoutRoom(InodeId inode) {
   emptied_index_ = deps_.pipeline.log_index();
   deps_.pipeline.WhenDurable(emptied_index_, deps_.scheduler.Waker(id));
   return Status::Ok();
+}
+
+Progress LeaseRequestOp::GrantDirectory(InodeId inode) {
+  constexpr uint32_t kMostReservedInodes = 1 << 18;
+  if (const uint32_t wanted = request_.lease().reserve_inodes(); wanted != 0 && reserved_index_ == 0) {
+    proto::SessionRecord record = SessionRecordOf(deps_.meta, session).value_or(proto::SessionRecord());
+    const auto [first, end] = deps_.ids.NextInodes(std::min(wanted, kMostReservedInodes));
+    record.set_next_inode(first);
+    record.set_end_inode(end);
+    deps_.pipeline.Put(Family::kSessions, keys::Session(session), record.SerializeAsString());
+    // No client keeps this for a replay, and creates that were answered rely on it.
+    reserved_index_ = deps_.pipeline.log_index();
+    deps_.pipeline.WhenDurable(reserved_index_, deps_.scheduler.Waker(id));
+  }
+  if (deps_.pipeline.durable_index() < reserved_index_) return Progress::kWaiting;
+  if (deps_.leases.Writer(inode) != session) {
+    if (const Status room = deps_.broker.RoomForWriteLease(session); !room.ok()) return Fail(room);
+    proto::LogCommand command;
+    command.mutable_grant_write_lease()->set_inode(inode.value());
+    command.mutable_grant_write_lease()->set_session(session.value());
+    if (const auto stopped = ApplyPlaced(inode, std::move(command))) return *stopped;
+  }
+  return Answer(inode);
 }
 
 Progress LeaseRequestOp::GrantWrite(InodeId inode) {
@@ -264,6 +301,14 @@ Progress LeaseRequestOp::Answer(InodeId inode) {
     auto attributes = Attributes(deps_.meta, inode);
     if (!attributes.ok()) return Fail(attributes.status());
     *reply.mutable_layout()->mutable_attr() = *std::move(attributes);
+  }
+  if (request_.lease().for_queue()) {
+    const proto::SessionRecord record = SessionRecordOf(deps_.meta, session).value_or(proto::SessionRecord());
+    proto::QueueTerms* terms = reply.mutable_layout()->mutable_queue();
+    terms->set_removals_only(!queues().HasRoom(inode));
+    if (const auto policy = EffectivePolicy(deps_.meta, inode); policy.ok()) terms->set_chunk_bytes(policy->chunk_bytes());
+    terms->set_next_inode(record.next_inode());
+    terms->set_end_inode(record.end_inode());
   }
   if (const auto end = deps_.recoveries.EndWithoutRoom(inode); end && *end > reply.layout().attr().size())
     reply.mutable_layout()->mutable_attr()->set_size(*end);

@@ -57,6 +57,7 @@ class LeaseRequestOp final : public RequestOp {
   Progress Try() override;
 
  private:
+  Progress GrantDirectory(InodeId inode);
   Progress GrantWrite(InodeId inode);
   void AnnounceIfPossible(InodeId inode);
   // Places what the command needs and applies it; nullopt: it was applied.
@@ -72,6 +73,7 @@ class LeaseRequestOp final : public RequestOp {
   QuotaCheck quota_{deps_.quota, *this, request_};
   bool truncated_ = false;
   int64_t roll_until_ns_ = 0;
+  uint64_t reserved_index_ = 0;
   uint64_t emptied_index_ = 0;  // log index of EmptyWithoutRoom
 };
 

@@ -61,7 +61,8 @@ bool RemovesNoFile(const MetaReader& reader, const proto::Request& request) {
 bool AnnouncesSize(const MetaReader& reader, const proto::Request& request, InodeId inode) {
   const proto::SetAttrOp& op = request.set_attr();
   const bool plain = request.has_rename() || (RemovesNoFile(reader, request) && !op.has_mtime() && !op.mtime_now());
-  if (!plain || !AnyFeedIsStored(reader)) return false;
+  // The recall of a new file waits for its queued attributes.
+  if (!plain || !AnyFeedIsStored(reader) || (request.has_queued() && request.has_set_attr())) return false;
   const Result<proto::InodeRecord> record = LoadInode(reader, inode);
   return record.ok() && FeedOf(reader, record->volume());
 }
@@ -404,7 +405,7 @@ std::optional<Progress> MutationOp::CreateAtOnce(const proto::LogCommand& asked)
     first_chunk.placements_needed.push_back({});
     if (!opener_.AddPlacements(first_chunk, ParentForPlacement(), &command).ok()) return std::nullopt;
   }
-  command.set_new_inode(deps_.ids.NextInode().value());
+  if (!command.queued()) command.set_new_inode(deps_.ids.NextInode().value());
   std::optional<ApplyResult> result = deps_.pipeline.ApplyIf(command, [&](const ApplyResult& outcome) {
     // A refusal goes on record without ids and places: brought back after a loss of power, it must not make what was refused.
     Status failure;
@@ -427,7 +428,7 @@ std::optional<Progress> MutationOp::UnlinkAtOnce(proto::LogCommand& command) {
   });
   if (!result) return std::nullopt;
   deps_.delete_ahead.Take(victim, ready->chunks())->Committed();
-  deps_.delete_ahead.OnUnlinked(session, parent, dentry->entry());
+  if (!request_.has_queued()) deps_.delete_ahead.OnUnlinked(session, parent, dentry->entry());
   return Applied(result->effects, *result);
 }
 
@@ -443,7 +444,7 @@ std::optional<Progress> MutationOp::ChangeAtOnce(proto::LogCommand& command) {
 Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command) {
   const Status placed = opener_.AddPlacements(preview, ParentForPlacement(), &command);
   if (!placed.ok()) return opener_.WaitsForServers(placed) ? Progress::kWaiting : Fail(placed);
-  if (Creates(request_) || LeavesWhiteout(request_)) command.set_new_inode(deps_.ids.NextInode().value());
+  if (!command.queued() && (Creates(request_) || LeavesWhiteout(request_))) command.set_new_inode(deps_.ids.NextInode().value());
   const bool deletes = request_.has_unlink() && procedure_ != nullptr;
   const InodeId parent(request_.unlink().parent());
   const auto dentry = deletes ? LoadDentry(deps_.meta, parent, request_.unlink().name()) : std::nullopt;
@@ -452,7 +453,7 @@ Progress MutationOp::ApplyNow(const Effects& preview, proto::LogCommand command)
   if (procedure_ != nullptr) {
     if (result.ok()) {
       procedure_->Committed();
-      if (dentry) deps_.delete_ahead.OnUnlinked(session, parent, dentry->entry());
+      if (dentry && !request_.has_queued()) deps_.delete_ahead.OnUnlinked(session, parent, dentry->entry());
     } else {
       procedure_->Refuse();
     }

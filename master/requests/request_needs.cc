@@ -64,6 +64,7 @@ Status NeedsOfWriteLease(const InodeAccess& access, uint64_t number, bool trunca
 Status NeedsOfLease(const InodeAccess& access, const proto::Request& request) {
   const proto::LeaseOp& op = request.lease();
   if (op.mode() != proto::LEASE_WRITE) return access.Check(op.inode(), Need::kRead);
+  if (op.for_queue()) return access.Check(op.inode(), Need::kChange);
   const bool truncates =
       op.truncate_to_zero() && !StoredReply(access.meta, access.session.id, request.number());
   return NeedsOfWriteLease(access, op.inode(), truncates);
@@ -260,6 +261,15 @@ Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request) {
       break;
   }
   return NeedsByOwnRule(access, request);
+}
+
+Status CheckQueueable(const proto::Request& request) {
+  const bool kind_fits = request.has_create() || request.has_mkdir() || request.has_symlink() ||
+                         request.has_unlink() || request.has_rmdir() || request.has_rename() ||
+                         request.has_set_attr();
+  const int directories = request.queued().directories_size();
+  if (kind_fits && (directories == 1 || directories == 2)) return Status::Ok();
+  return {StatusCode::kInvalidArgument, "this request cannot be queued"};
 }
 
 void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit) {

@@ -9,6 +9,8 @@ namespace cairn::master {
 
 // Checks every inode and chunk that the request names, and removes what its sender is not trusted to assert.
 Status CheckRequestNeeds(const InodeAccess& access, proto::Request* request);
+// Whether a request with Request.queued is of a kind that a mount may queue.
+Status CheckQueueable(const proto::Request& request);
 void TrimCommit(const InodeAccess& access, proto::InodeCommit* commit);
 
 // The claims of a Hello that the session has a right to. The others are added to `reply` as lost.

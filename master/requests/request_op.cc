@@ -8,6 +8,7 @@
 #include "master/requests/read_only_rules.h"
 #include "master/requests/reply_filter.h"
 #include "master/requests/request_subject.h"
+#include "master/requests/request_needs.h"
 #include "master/requests/session_access.h"
 #include "master/runtime/conversions.h"
 #include "master/runtime/options.h"
@@ -70,6 +71,16 @@ Progress RequestOp::Step() {
     deps_.scheduler.WaitForGrace(id);
     return Progress::kWaiting;
   }
+  if (const Result<bool> admitted = deps_.queues.Admit(*this, request_, queue_wait_); !admitted.ok()) {
+    Abandon();
+    return Fail(admitted.status());
+  } else if (!*admitted) {
+    return Progress::kWaiting;
+  }
+  if (request_.has_queued() && !std::exchange(queue_wait_.authorized, true)) {
+    proto::Request checked = request_;
+    if (const Status allowed = CheckRequestNeeds(Access(), &checked); !allowed.ok()) return Fail(allowed);
+  }
   if (!deps_.gate.all_open() && !deps_.gate.Admit(GatedInode(Access().meta, request_), LeaseAskedFor(request_), id))
     return Progress::kWaiting;
   // At every step: the volume may have become read-only while the request waited.
@@ -99,6 +110,7 @@ for (const proto::Lease& lease : reply.leases()) { if (deps_.volumes.NoteUse(*as
   deps_.metrics.Answered(request_.op_case(), taken_up_ns_, reply.status().code() == 0);
   if (taken_up_ns_ != 0) LogAnswer(session, request_, reply, deps_.metrics.Now() - taken_up_ns_);
   if (read_mark_ && !rules().Hold(ServiceRule::kReadAwaitsWhatItSaw)) read_mark_ = deps_.to_sessions.Mark();
+  if (request_.has_queued()) deps_.queues.OnAnswered(session, request_.number(), reply.status().code() == 0);
   deps_.to_sessions.Answer(session, std::move(reply), read_mark_);
   return Progress::kFinished;
 }
@@ -120,6 +132,14 @@ proto::LogCommand RequestOp::NewCommand() const {
   command.set_request_number(request_.number());
   command.set_acked_through(request_.acked_through());
   *command.mutable_credentials() = request_.credentials();
+  if (!request_.has_queued()) return command;
+  constexpr int64_t kOldestStampSeconds = 3600;  // a queue waits out an outage
+  const proto::Time& time = request_.queued().time();
+  const int64_t now = deps_.time.wall() / kNanosPerSecond;
+  command.set_queued(true);
+  command.set_new_inode(request_.queued().new_inode());
+  if (time.seconds() >= now - kOldestStampSeconds && time.seconds() <= now + 1 && time.nanos() < kNanosPerSecond)
+    *command.mutable_stamp() = time;
   return command;
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/service_rules.h"
+#include "master/requests/queue_rules.h"
 #include "master/requests/wait_limit.h"
 #include "master/runtime/operation.h"
 #include "master/sessions/inode_access.h"
@@ -39,6 +40,7 @@ class RequestOp : public Operation {
     SessionSender& to_sessions;
     VolumeGate& gate;
     SessionVolumes& volumes;
+    QueueRules& queues;
   };
 
   RequestOp(const Deps& deps, SessionId asking, proto::Request request);
@@ -62,6 +64,7 @@ class RequestOp : public Operation {
   proto::LogCommand NewCommand() const;
   void WakeAfter(int64_t nanos);
   ServiceRules rules() const;
+  const QueueRules& queues() const { return deps_.queues; }
 
   const proto::Request request_;
   WaitLimit wait_limit_;
@@ -69,6 +72,7 @@ class RequestOp : public Operation {
  private:
   const Deps& deps_;
   bool ended_ = false;
+  QueueRules::Wait queue_wait_;
   bool stepped_ = false;
   std::optional<uint64_t> read_mark_;  // see SessionSender
   int64_t taken_up_ns_ = 0;  // 0: not yet

@@ -13,14 +13,22 @@ namespace cairn::master {
 
 Progress RollbacksRequestOp::Try() { return request_.rollbacks().told().empty() ? List() : MarkTold(); }
 
+bool RollbacksRequestOp::MayHearOf(InodeId inode) const {
+  const auto record = InodeRecordOf(deps_.meta, inode);
+  return Access().Check(inode.value(), record && IsDirectory(*record) ? Need::kRead : Need::kOpen).ok();
+}
+
 Progress RollbacksRequestOp::List() {
   const InodeId top(request_.rollbacks().inode());
   const RollbackPage page = RolledBackFiles(deps_.meta, top, InodeId(request_.rollbacks().after()));
   proto::Reply reply;
   proto::RollbacksResult& result = *reply.mutable_rollbacks();
   for (const auto& [inode, record] : page.files) {
-    if (record.rollback().told() || !Access().Check(inode.value(), Need::kOpen).ok()) continue;
-    if (result.files().empty()) result.set_first_path(PathOf(deps_.meta, inode));
+    if (record.rollback().told() || !MayHearOf(inode)) continue;
+    if (result.files().empty()) {
+      result.set_first_path(PathOf(deps_.meta, inode));
+      result.set_first_is_directory(IsDirectory(record));
+    }
     result.add_files(inode.value());
   }
   result.set_next(page.next.value());
@@ -36,7 +44,7 @@ Progress RollbacksRequestOp::MarkTold() {
         {StatusCode::kInvalidArgument, "at most " + std::to_string(kRollbacksPage) + " files at once"});
   proto::LogCommand command;
   for (const uint64_t inode : told) {
-    if (Access().Check(inode, Need::kOpen).ok()) command.mutable_mark_rollbacks()->add_inodes(inode);
+    if (MayHearOf(InodeId(inode))) command.mutable_mark_rollbacks()->add_inodes(inode);
   }
   return Reply(command.has_mark_rollbacks() ? deps_.pipeline.Apply(command).reply : proto::Reply());
 }

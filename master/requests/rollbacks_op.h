@@ -21,6 +21,7 @@ class RollbacksRequestOp final : public RequestOp {
   bool Changes() const override { return false; }
 
  private:
+  bool MayHearOf(InodeId inode) const;
   Progress List();
   Progress MarkTold();
 

@@ -151,6 +151,8 @@ Status SessionAccess::Authorize(const Session& session, proto::Request* request)
   } else if (deps_.options.root_squash) {
     SquashRoot(request->mutable_credentials());
   }
+  // Its needs are checked in its turn, since the changes before it may make its directory.
+  if (request->has_queued()) return CheckQueueable(*request);
   return CheckRequestNeeds(Of(session), request);
 }
 

@@ -42,6 +42,7 @@ struct CoreOptions {
   size_t max_sessions = 10'000;
   size_t max_sessions_per_host = 1'000;
   size_t max_write_leases_per_session = 100'000;
+  uint64_t queue_room_bytes = uint64_t{1} << 30;  // that must be free for a mount to queue new files
   size_t max_requests_per_session = 4'096;
   size_t max_read_leases_per_session = 100'000;
   size_t lease_budget = 2'000'000;         // read leases of all sessions

@@ -191,6 +191,7 @@ void LeaseBroker::OnWriteLeaseGranted(const LeaseChange& granted) {
   }
   SendRecalls(
       deps_.leases.Grant(granted.inode, granted.session, LeaseMode::kWrite, granted.lease, deps_.time.now()));
+  if (granted.directory_in) deps_.leases.MarkDirectory(granted.inode, *granted.directory_in);
 }
 
 void LeaseBroker::OnWriteLeaseEnded(const LeaseChange& ended) {

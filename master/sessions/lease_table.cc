@@ -79,12 +79,17 @@ void LeaseTable::Unindex(InodeId inode, const HeldLease& lease) {
   if (session.reads.empty() && session.writes.empty()) by_session_.erase(it);
 }
 
+void LeaseTable::MarkDirectory(InodeId inode, uint64_t volume) {
+  if (Writer(inode)) written_directories_[inode] = volume;
+}
+
 void LeaseTable::Erase(InodeId inode, SessionId session) {
   auto it = by_inode_.find(inode);
   if (it == by_inode_.end()) return;
   auto& leases = it->second;
   const HeldLease* found = leases.Find(session);
   if (found == nullptr) return;
+  if (found->mode == LeaseMode::kWrite) written_directories_.erase(inode);
   Unindex(inode, *found);
   leases.Remove(session);
   if (leases.size() > 0) return;
@@ -218,6 +223,7 @@ bool LeaseTable::Returned(InodeId inode, SessionId session, Epoch number, LeaseM
     Erase(inode, session);
     return true;
   }
+  written_directories_.erase(inode);
   Unindex(inode, *lease);
   lease->mode = keep;
   if (lease->recalled && lease->recall_to >= keep) {

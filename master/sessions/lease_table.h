@@ -14,6 +14,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <tuple>
 #include <unordered_map>
@@ -100,6 +101,9 @@ class LeaseTable {
   std::vector<InodeId> WriteLeases(SessionId session) const;
   std::vector<InodeId> ReadLeases(SessionId session) const;
   std::vector<InodeId> WrittenInodes() const;  // by any session, in no order
+  // Notes that a write lease is on a directory in this volume, until that lease ends.
+  void MarkDirectory(InodeId inode, uint64_t volume);
+  const std::map<InodeId, uint64_t>& written_directories() const { return written_directories_; }
   // The inodes of snapshots in [first, last] on which anybody holds a lease.
   std::vector<InodeId> LeasedInSnapshots(InodeId first, InodeId last) const {
     return {in_snapshots_.lower_bound(first), in_snapshots_.upper_bound(last)};
@@ -128,6 +132,7 @@ class LeaseTable {
   const Options options_;
   std::unordered_map<InodeId, LeaseHolders> by_inode_;
   size_t read_leases_ = 0;
+  std::map<InodeId, uint64_t> written_directories_;
   std::set<InodeId> in_snapshots_;  // of the keys of by_inode_
   std::unordered_map<SessionId, PerSession> by_session_;
   std::set<std::tuple<int64_t, InodeId, SessionId>> recalls_;  // by deadline

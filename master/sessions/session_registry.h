@@ -49,6 +49,8 @@ struct Session {
   bool greeted = true;
   std::vector<proto::MasterMessage> after_greeting;
   std::unordered_map<uint64_t, OperationId> in_flight;  // request number -> operation
+  std::map<uint64_t, OperationId> queue_successors;  // by the number of the request that each waits for
+  uint64_t queue_applied = 0;                        // the queued request that succeeded last
   uint64_t servers_version = 0;                         // of the server list sent last
   uint64_t requests = 0;                                // since it connected, for people
   uint64_t kept_index = 0;                              // of the newest command that it was given to keep (sessions/log_tail.h)

@@ -310,6 +310,11 @@ void GrantWriteLease(Context& c, InodeId inode, SessionId session, Epoch lease) 
   c.effects().leases_granted.push_back({inode, session, lease});
 }
 
+void GrantDirectoryLease(Context& c, InodeId inode, const proto::InodeRecord& directory, SessionId session, Epoch lease) {
+  GrantWriteLease(c, inode, session, lease);
+  c.effects().leases_granted.back().directory_in = directory.volume();
+}
+
 void EndWriteLease(Context& c, InodeId inode) {
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
   if (!lease) return;
@@ -350,6 +355,13 @@ void MarkModified(Context& c, InodeId inode) {
 void ReleaseWriteLease(Context& c, InodeId inode) {
   const std::optional<WriteLease> lease = WriteLeaseOf(c.txn(), inode);
   if (!lease) return;
+  // Its mount has not said that its queue is empty.
+  if (auto directory = InodeRecordOf(c.txn(), inode); directory && IsDirectory(*directory)) {
+    directory->clear_rollback();
+    *directory->mutable_rollback()->mutable_when() = c.now();
+    SaveInode(&c.txn(), inode, *directory);
+    return EndWriteLease(c, inode);
+  }
   proto::WriteLeaseRecord record = *Load<proto::WriteLeaseRecord>(c.txn(), Family::kWriteLeases, keys::Inode(inode));
   if (record.times_follow()) MarkModified(c, inode);
   const std::vector<ChunkId> open = OpenChunksOf(c.txn(), inode, kChunksNamedForRecovery);

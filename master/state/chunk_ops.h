@@ -39,6 +39,7 @@ void ChangeAllocation(Context& c, InodeId inode, const proto::ChunkRecord& befor
 
 // Grants a write lease; the inode must have none.
 void GrantWriteLease(Context& c, InodeId inode, SessionId session, Epoch lease);
+void GrantDirectoryLease(Context& c, InodeId inode, const proto::InodeRecord& directory, SessionId session, Epoch lease);
 // Ends the lease of the inode, if there is one.
 void EndWriteLease(Context& c, InodeId inode);
 // The holder gives the lease back or is gone: ends it, or, while chunks are open under it, marks it vanished

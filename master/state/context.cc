@@ -22,6 +22,13 @@ Result<InodeId> Context::NewInode() {
   if (txn_->Get(Family::kInodes, keys::Inode(inode))) {
     return Status(StatusCode::kFailedPrecondition, "inode number " + ToString(inode) + " is in use");
   }
+  if (command_.queued()) {
+    auto record = Load<proto::SessionRecord>(*txn_, Family::kSessions, keys::Session(session()));
+    if (!record || inode.value() < record->next_inode() || inode.value() >= record->end_inode())
+      return Status(StatusCode::kFailedPrecondition, "inode number " + ToString(inode) + " is not reserved for this session");
+    record->set_next_inode(inode.value() + 1);
+    Save(txn_, Family::kSessions, keys::Session(session()), *record);
+  }
   return inode;
 }
 
@@ -43,8 +50,8 @@ void Context::Touch(proto::InodeRecord* record) const {
     next.set_nanos(0);
     next.set_seconds(next.seconds() + 1);
   }
-  const bool clock_is_later = std::pair(now().seconds(), now().nanos()) > std::pair(next.seconds(), next.nanos());
-  *record->mutable_ctime() = clock_is_later ? now() : next;
+  const bool clock_is_later = std::pair(stamp().seconds(), stamp().nanos()) > std::pair(next.seconds(), next.nanos());
+  *record->mutable_ctime() = clock_is_later ? stamp() : next;
   record->set_generation(record->generation() + 1);
 }
 
@@ -63,7 +70,7 @@ void Context::Claim(proto::InodeRecord* record) const {
 }
 
 void Context::TouchEntries(proto::InodeRecord* directory) const {
-  *directory->mutable_mtime() = now();
+  *directory->mutable_mtime() = stamp();
   Touch(directory);
 }
 

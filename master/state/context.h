@@ -25,6 +25,7 @@ class Context {
   const proto::LogCommand& command() const { return command_; }
   const proto::Credentials& caller() const { return command_.credentials(); }
   const proto::Time& now() const { return command_.now(); }
+  const proto::Time& stamp() const { return command_.has_stamp() ? command_.stamp() : now(); }  // for inodes
   SessionId session() const { return SessionId(command_.session()); }
   MetaTxn& txn() { return *txn_; }
   proto::Reply& reply() { return result_->reply; }

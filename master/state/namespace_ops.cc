@@ -134,10 +134,10 @@ Result<std::pair<InodeId, proto::InodeRecord>> NewInodeRecord(Context& c, const 
   CAIRN_ASSIGN_OR_RETURN(const InodeId inode, c.NewInode());
   record.set_mode(mode);
   record.set_nlink(type == proto::DIRECTORY ? 2 : 1);
-  *record.mutable_atime() = c.now();
-  *record.mutable_mtime() = c.now();
-  *record.mutable_ctime() = c.now();
-  *record.mutable_btime() = c.now();
+  *record.mutable_atime() = c.stamp();
+  *record.mutable_mtime() = c.stamp();
+  *record.mutable_ctime() = c.stamp();
+  *record.mutable_btime() = c.stamp();
   record.set_generation(1);
   record.set_parent(parent->inode.value());
   record.set_volume(directory.volume());

@@ -21,6 +21,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "common/ids.h"
@@ -36,6 +37,7 @@ struct LeaseChange {
   InodeId inode;
   SessionId session;
   Epoch lease;
+  std::optional<uint64_t> directory_in = {};  // of a grant on a directory: its volume
   bool operator==(const LeaseChange&) const = default;
 };
 

@@ -224,6 +224,7 @@ std::unique_ptr<LocalCluster> LocalCluster::Start(const Options& options) {
   if (options.mount) {
     arguments.push_back("--mount");
     arguments.push_back(cluster->mount_);
+    if (const char* more = std::getenv("CAIRN_MOUNT_OPTIONS")) arguments.push_back(std::string("--mount-flag=-o") + more);
   }
   arguments.insert(arguments.end(), options.up_arguments.begin(), options.up_arguments.end());
   cluster->Up(arguments);
@@ -398,6 +399,7 @@ std::string LocalCluster::AddMount(const std::string& options) {
       "--log-file",
       directory_ + "/log/" + fs::path(mountpoint).filename().string() + ".log"};
   if (!options.empty()) command.insert(command.end(), {"-o", options});
+  if (const char* more = std::getenv("CAIRN_MOUNT_OPTIONS")) command.insert(command.end(), {"-o", more});
   const RunResult result = RunProgram(command, {}, 60);
   EXPECT_EQ(result.exit_code, 0) << result.Both();
   extra_mounts_.push_back({mountpoint, ReadPid(pid_file)});

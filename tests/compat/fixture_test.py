@@ -64,6 +64,14 @@ class FixtureTest(unittest.TestCase):
         self.assertEqual(fixture.describe(MOUNT / "chunks/copy"), self.expected["tree"]["chunks/copy"])
         self.cluster.cairn("fsck")
 
+    def check_write_behind_falls_back(self) -> None:
+        fast = self.cluster.mount("fast", "-owrite_behind")
+        for number in range(10):
+            (fast / f"made{number}").mkdir()
+        self.assertEqual(self.cluster.json("mount", "status", fast)[0]["queue"]["sent"], 0)
+        self.assertTrue((MOUNT / "made9").is_dir())
+        self.cluster.detach_mounts()
+
     def test_everything_is_there_after_a_crash_and_stays_at_the_first_level(self) -> None:
         self.unpack(fixture.FIRST_BOOT)
         families = fixture.column_families()
@@ -75,6 +83,7 @@ class FixtureTest(unittest.TestCase):
         self.assertEqual((MOUNT / "home/folder/report").read_bytes(), content("'home/folder/report'", 9000))
         self.assertIn("rack A", self.cluster.cairn("rebalance", "show", HOME / "plan.json"))
         self.cluster.cairn("rebalance", "apply", "--plan", HOME / "plan.json")
+        self.check_write_behind_falls_back()
         self.check_writes()
         self.assertEqual(fixture.column_families(), families)
         self.assertEqual(self.cluster.feature_level(), 1)

@@ -14,6 +14,7 @@ from .checks import require, require_failure, wait_for, wait_until
 from .commands import Result, Word, as_uid, attempt, run
 from .daemons import log_tails
 from .metrics import metrics_page
+MOUNT_FLAGS = [f"-o{each}" for each in os.environ.get("CAIRN_MOUNT_OPTIONS", "").split(",") if each]
 
 
 class Cluster:
@@ -33,7 +34,7 @@ class Cluster:
     def running(self, *options: Word, force: bool = False) -> Iterator[None]:
         """Takes options of `cairn up`. Without `force`, the cluster must stop cleanly."""
         try:
-            self.cairn("up", *options)
+            self.cairn("up", *options, *(f"--mount-flag={flag}" for flag in MOUNT_FLAGS if "--mount" in options))
             yield
         except Exception:
             print(self.log_tails(), flush=True)
@@ -135,7 +136,7 @@ class Cluster:
         mountpoint = self.directory / name
         mountpoint.mkdir()
         run(self.binaries / "cairn-mount", ",".join(self.addresses(through).values()), mountpoint,
-            "--log-file", self.directory / "log" / name, *options)
+            "--log-file", self.directory / "log" / name, *MOUNT_FLAGS, *options)
         return mountpoint
 
     def detach_mounts(self) -> None:

@@ -87,6 +87,14 @@ TEST(FstabEdits, OnlyTheSourceChanges) {
   EXPECT_EQ(SetFstabSource(fstab, "/mnt/a b", std::nullopt), others);
 }
 
+TEST(FstabEdits, AnOptionIsAddedOnce) {
+  const auto added = [](const char* fstab) { return AddFstabOption(fstab, "/m", "hard"); };
+  EXPECT_EQ(added("a /n t ro\na\t/m  t ro,nohard 0 0\r\n"), "a /n t ro\na\t/m  t ro,nohard,hard 0 0\r\n");
+  EXPECT_EQ(added("a /m t hard,ro"), "a /m t hard,ro");
+  EXPECT_EQ(added("a /m t ro\n"), "a /m t ro,hard\n");
+  EXPECT_EQ(added("a /m t\n"), "a /m t hard\n");
+}
+
 TEST(FstabEdits, TheCLibraryReadsANewLine) {
   std::string fstab = SetFstabSource("# no line end", "/mnt/é #1", "[fd00::1]:9400,m2:9400");
   FILE* const stream = fmemopen(fstab.data(), fstab.size(), "r");

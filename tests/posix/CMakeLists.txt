@@ -16,3 +16,7 @@ set_tests_properties(posix_cairn_test PROPERTIES TIMEOUT 600 LABELS "posix;clust
 
 cairn_test(posix_model_test SOURCES model_test.cc DEPS cairn_cluster_harness TIMEOUT 400 LABELS "posix;cluster;fuse")
 add_dependencies(posix_model_test cairn cairn-master cairn-chunkserver cairn-mount)
+
+cairn_add_test(posix_write_behind_test TIMEOUT 600 LABELS posix cluster fuse
+  COMMAND env CAIRN_MOUNT_OPTIONS=write_behind ${CMAKE_SOURCE_DIR}/tests/isolated $<TARGET_FILE:posix_test> --cairn)
+set_tests_properties(posix_write_behind_test PROPERTIES SKIP_RETURN_CODE 77)

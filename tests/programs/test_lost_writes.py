@@ -1,7 +1,9 @@
 """Real programs write to a mount while it loses its leases or restarts, and while servers fail.
 
-Exit code 0 means the right bytes, as another mount reads them. No program may fail unless its mount was
-silent. CAIRN_ROUNDS sets the number of rounds, and CAIRN_SEED the seed of the first. A seed repeats a round's
+Exit code 0 means the right bytes, as another mount reads them; with write_behind, `cairn sync` must succeed
+too. No program may fail unless its mount was silent.
+
+CAIRN_ROUNDS sets the number of rounds, and CAIRN_SEED the seed of the first. A seed repeats a round's
 programs, faults and delays, but not their exact timing. CAIRN_PROGRAM fills the rounds with one program.
 """
 
@@ -40,12 +42,13 @@ Counts = collections.Counter[str]
 class Site(VolumeCluster):
     """Programs write through `writer`. The mount `top` is the other client."""
 
-    def mount_writer(self) -> None:
+    def mount_writer(self, queues: bool) -> None:
+        self.queues = queues
         self.writer = self.directory / "writer/v"
         self.writer.parent.mkdir()
         run("setpriv", f"--regid={WRITER_GROUP}", "--keep-groups", self.binaries / "cairn-mount",
             self.masters(), self.writer.parent, "--log-file", self.directory / "log/writer.log",
-            "--pid-file", self.directory / "run/writer.pid", "-o", "allow_other,dirty_limit=16M")
+            "--pid-file", self.directory / "run/writer.pid", "-o", "allow_other,dirty_limit=16M" + ",write_behind" * queues)
 
     @contextlib.contextmanager
     def dropping(self, table: str, *matches: str) -> Iterator[None]:
@@ -120,6 +123,12 @@ class Round:
                                 stderr=subprocess.PIPE, errors="replace", timeout=180)
         program.ended, program.code, program.output = time.monotonic(), result.returncode, result.stderr
 
+    def sync(self) -> None:
+        """With write_behind, a program's success counts only if this succeeds too."""
+        result = self.site.attempt("sync", f"cairn:/v/{self.seed}")
+        for program in self.runs if result.returncode else ():
+            program.code, program.output = program.code or result.returncode, program.output + result.stderr
+
     def fail_server(self) -> None:
         if self.server_fault:
             time.sleep(self.server_delay_s)
@@ -159,7 +168,7 @@ class Round:
             self.restart_mount()
 
     def play(self) -> None:
-        (self.site.writer / str(self.seed)).mkdir()
+        ((self.site.top if self.site.queues else self.site.writer) / str(self.seed)).mkdir()
         gate, opener = os.pipe()  # some programs keep their file open until the faults are over
         with ThreadPoolExecutor(len(self.runs) + 1) as pool:
             work = [pool.submit(self.execute, program, gate) for program in self.runs]
@@ -171,6 +180,8 @@ class Round:
         os.close(gate)
         for each in work:
             each.result()
+        if self.site.queues:
+            self.sync()
         self.counts["revoked leases"] = self.site.revocations(str(self.seed))
 
     def wrong_bytes(self, program: Run) -> str:
@@ -211,13 +222,14 @@ def shortfalls(counts: Counts, rounds: int) -> Counts:
 
 
 @pytest.fixture
-def site(start: Callable[..., Site]) -> Site:
+def site(start: Callable[..., Site], request: pytest.FixtureRequest) -> Site:
     made = start(len(CHUNKSERVERS), "--open", "--master-flag=--session-lease-ms=1000", kind=Site)
     made.policy("trash=0")
-    made.mount_writer()
+    made.mount_writer(queues=getattr(request, "param", "") == "write_behind")
     return made
 
 
+@pytest.mark.parametrize("site", ["default", "write_behind"], indirect=True)
 @pytest.mark.parametrize("first", range(FIRST_SEED, FIRST_SEED + ROUNDS, ROUNDS_PER_CLUSTER))
 def test_exit_code_0_means_the_right_bytes(site: Site, tmp_path: Path, first: int) -> None:
     sources = Sources(tmp_path / "sources", site.top)

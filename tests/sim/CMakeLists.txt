@@ -22,7 +22,7 @@ cairn_library(cairn_sim_workloads
   DEPS cairn_sim_os cairn_client cairn_chunkserver)
 cairn_library(cairn_service_sim
   SOURCES service/administrator.cc service/adoption_drill.cc service/applications.cc service/canaries.cc service/client_faults.cc service/client_node.cc
-          service/cluster.cc service/cold_seasons.cc service/cold_watch.cc service/feed_user.cc service/lock_user.cc service/move_user.cc
+          service/cluster.cc service/cold_seasons.cc service/cold_watch.cc service/feed_user.cc service/lock_user.cc service/move_user.cc service/queue_user.cc
           service/disaster.cc service/etcd_node.cc service/faults.cc service/fiber_executor.cc service/grant_watch.cc
           service/log_checker.cc service/master_drills.cc service/master_faults.cc service/master_gateway.cc service/master_group.cc
           service/return_drill.cc service/late_sync_drill.cc service/late_writer_drill.cc service/master_node.cc service/master_watch.cc service/moved_chunk_drill.cc service/own_process.cc service/power_cut_drill.cc service/read_only_drill.cc service/relay_drill.cc service/times_drill.cc service/turns_drill.cc service/data_set_drill.cc service/replicated_master.cc

@@ -47,6 +47,7 @@ CheckerTraits TraitsOf(Checked checked) {
     case kKeptLocks:        return {"programs keep their locks", 55};
     case kFeed:             return {"the feed shows acknowledged changes", 75};
     case kFeedCursors:      return {"cursors of the feed stay valid", 45};
+    case kQueues:           return {"a prefix of a mount's changes survives", 60};
     case kMoves:            return {"moves are linearizable", 75};
     case kQuota:            return {"usage stays within its quota", 25};
     case kCharges:          return {"a chunk is charged in full", 25};

@@ -39,6 +39,7 @@ enum class Checked : uint8_t {
   kFeed,
   kFeedCursors,
   kMoves,
+  kQueues,
   kQuota,
   kCharges,
   kTombstones,

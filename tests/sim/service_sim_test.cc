@@ -88,6 +88,12 @@ TEST_F(ServiceSimulator, AllFeaturesMeet) {
   for (const char* fault : {"a server drained", "the metadata restored from a backup"}) EXPECT_GT(sums.faults[fault], 0u) << fault;
 }
 
+TEST_F(ServiceSimulator, MountsWithWriteBehindKeepAPrefix) {
+  Sums sums = Run(Focus::kAny, 15, kQueues | kFeed | kSnapshots | kFailover);
+  for (const char* path : {"several changes were queued", "queued changes were discarded", "a prefix of a queue survived", "a sync reported a revoked queue"})
+    EXPECT_GT(sums.marks[path], 0u) << path;
+}
+
 TEST_F(ServiceSimulator, LocksTheFeedAndMovesMeet) {
   Sums sums = Run(Focus::kAny, 12, kLocks | kFeed | kMoves | kQuotas | kSnapshots);
   for (const char* path : {"a flock call met a conflict", "an fcntl call was interrupted", "a lock passed to a waiter", "a program was told of a lost lock",
@@ -336,7 +342,7 @@ TEST(ServiceRegistry, ThereIsACanaryForEveryRule) {
   // which only tests/replicated_log has.
   const std::set<master::LogRule> elsewhere = {master::LogRule::kTrimIsFenced, master::LogRule::kNamesAreUnique,
       master::LogRule::kSealBeforeReading, master::LogRule::kOpenOnChangedHead, master::LogRule::kWitnessStartsSealed,
-      master::LogRule::kPiecesOfThisEpoch, master::LogRule::kAppliedBytesAreSkipped};
+      master::LogRule::kPiecesOfThisEpoch, master::LogRule::kAppliedBytesAreSkipped, master::LogRule::kOnlyUnusedGivesWay};
   const auto log_rule = [](const ServiceCanary& canary) { return canary.options.log_rules.broken; };
   const auto service_rule = [](const ServiceCanary& canary) { return canary.options.service_rules.broken; };
   for (size_t number = 1; number <= RuleCount<master::LogRule>(); ++number) {

@@ -92,6 +92,7 @@ Status ApplyMkdir(Context& c, const proto::MkdirOp& op) {
                          NewInode(c, &parent, op.name(), proto::DIRECTORY, op.mode() & (0777 | kSticky)));
   auto& [inode, record] = made;
   Finish(c, inode, record, parent);
+  if (c.command().queued()) GrantDirectoryLease(c, inode, record, c.session(), c.NewEpoch());
   return Status::Ok();
 }
 

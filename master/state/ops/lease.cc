@@ -1,8 +1,10 @@
 // Write leases and the announcement of chunks under them.
+#include "common/features.h"
 #include "master/state/chunk_ops.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/namespace_ops.h"
 #include "master/state/ops/ops.h"
+#include "master/store/feature_level.h"
 
 namespace cairn::master {
 
@@ -25,7 +27,8 @@ Status ApplyGrantWriteLease(Context& c, const proto::GrantWriteLeaseCmd& op) {
   const InodeId inode(op.inode());
   const SessionId session(op.session());
   CAIRN_ASSIGN_OR_RETURN(proto::InodeRecord record, LoadInode(c.txn(), inode));
-  if (!IsRegular(record)) return {StatusCode::kInvalidArgument, "only regular files have write leases"};
+  if (!IsRegular(record) && !(IsDirectory(record) && FeatureLevel(c.txn()) >= kWriteBehindFeatureLevel))
+    return {StatusCode::kInvalidArgument, "only regular files have write leases"};
   if (!c.txn().Get(Family::kSessions, keys::Session(session))) {
     return {StatusCode::kSessionUnknown, "session " + ToString(session) + " does not exist"};
   }
@@ -37,6 +40,10 @@ Status ApplyGrantWriteLease(Context& c, const proto::GrantWriteLeaseCmd& op) {
   }
   const Epoch lease = held ? held->lease : c.NewEpoch();
   if (!lease) return {StatusCode::kFailedPrecondition, "the command carries no lease number"};
+  if (IsDirectory(record)) {
+    if (!held) GrantDirectoryLease(c, inode, record, session, lease);
+    return Status::Ok();
+  }
   if (!held) {
     GrantWriteLease(c, inode, session, lease);
     // Writers only ever raise the ctime, so one that a fast clock has left would hide their changes from backups.

@@ -84,6 +84,12 @@ Status ConfigureVolume(Context& c, proto::VolumeRecord volume, const proto::Volu
   }
   if (settings.has_requests_per_second()) volume.set_requests_per_second(settings.requests_per_second());
   if (settings.has_bytes_per_second()) volume.set_bytes_per_second(settings.bytes_per_second());
+  if (settings.has_write_behind()) {
+    if (FeatureLevel(c.txn()) < kWriteBehindFeatureLevel)
+      return {StatusCode::kFailedPrecondition,
+              "no mount writes behind below feature level 12; set this after `cairn feature-level raise`"};
+    volume.set_no_write_behind(!settings.write_behind());
+  }
   if (settings.default_snapshot_quota()) volume.clear_snapshot_quota_bytes();
   if (settings.has_snapshot_quota_bytes()) {
     if (!HasSharing(c.txn()))

@@ -177,6 +177,10 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
     return {StatusCode::kLeaseLost,
             "write lease " + std::to_string(commit.lease()) + " on inode " + ToString(inode) + " has ended"};
   }
+  if (IsDirectory(record)) {
+    if (commit.keep() != proto::LEASE_WRITE) EndWriteLease(c, inode);
+    return Status::Ok();
+  }
   CAIRN_RETURN_IF_ERROR(DeclareSpanningAppends(c, commit));
   uint64_t end = 0;
   for (const proto::ChunkSeal& seal : commit.seals()) {

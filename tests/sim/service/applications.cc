@@ -62,7 +62,8 @@ Applications::Applications(Cluster* cluster, std::string directory)
       locks_(&site_, cluster),
       moves_(&site_, cluster),
       feed_(&site_, {.trimmed = cluster->options.seed % 11 < 4,
-                     .restored = cluster->Has(kRestore) && site_.name == "second"}) {
+                     .restored = cluster->Has(kRestore) && site_.name == "second"}),
+      queues_(&site_, cluster->Has(kQuotas)) {
   Add(&files_, 10);
   Add(&names_, cluster->options.focus == Focus::kFrozenClients ? 0 : cluster->world.Chance(300) ? 10 : 2);
   if (cluster->Has(kRecords)) Add(&records_, cluster->world.Chance(300) ? 30 : 3);
@@ -72,6 +73,7 @@ Applications::Applications(Cluster* cluster, std::string directory)
   if (cluster->Has(kLocks)) Add(&locks_, cluster->world.Chance(300) ? 40 : 8);
   if (cluster->Has(kMoves)) Add(&moves_, cluster->world.Chance(300) ? 30 : 5);
   if (cluster->Has(kFeed)) Add(&feed_, 4);
+  if (cluster->Has(kQueues)) Add(&queues_, 10);
 }
 
 void Applications::Add(Workload* workload, size_t weight) {
@@ -91,7 +93,9 @@ Status Applications::Prepare(const App& app) {
 
 void Applications::Step(const App& app) {
   World& world = site_.world;
-  if (!world.Chance(suspend_permille_)) return tickets_[world.Random(tickets_.size())]->Step(app);
+  // The other workloads check the guarantees of a default mount.
+  if (!world.Chance(suspend_permille_))
+    return (app.queues ? &queues_ : tickets_[world.Random(tickets_.size())])->Step(app);
   // As a command that is stopped at the terminal, which gives every lease back beside its other calls.
   const client::InterruptScope patience(
       [&world, until_ms = world.now() + 1'000] { return world.now() > until_ms; });

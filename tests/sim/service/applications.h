@@ -13,6 +13,7 @@
 #include "tests/sim/service/lock_user.h"
 #include "tests/sim/service/move_user.h"
 #include "tests/sim/service/name_user.h"
+#include "tests/sim/service/queue_user.h"
 #include "tests/sim/service/record_user.h"
 #include "tests/sim/service/snapshot_user.h"
 #include "tests/sim/service/transaction_user.h"
@@ -47,6 +48,7 @@ class Applications final : public Workload {
   LockUser locks_;
   MoveUser moves_;
   FeedUser feed_;
+  QueueUser queues_;
   std::vector<Workload*> chosen_;
   std::vector<Workload*> tickets_;  // each as often as its weight
 };

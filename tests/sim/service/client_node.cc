@@ -20,7 +20,7 @@ void ClientNode::Run() {
   const auto client = client::ClientImpl::Start(std::move(parts));
   if (!client.ok()) return world_.Trace(NodeName(node_) + " cannot connect: " + client.status().ToString());
   counters_ = counters;
-  app_.emplace(App{**client, lives_.back()});
+  app_.emplace(App{**client, lives_.back(), {}, queues()});
   for (int i = 0; i < 2; ++i) kernel_.threads().Start(node_, [this] { RunSteps(); });
   for (;; Pause(50)) options_.inspect(node_, **client);
 }

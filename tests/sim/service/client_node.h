@@ -38,6 +38,7 @@ class ClientNode {
         options_(std::move(options)) {}
 
   NodeId node() const { return node_; }
+  bool queues() const { return options_.client.write_behind; }
   void Boot();
   void Crash();
   // No new steps. A client begins quiet.

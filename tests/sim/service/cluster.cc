@@ -27,6 +27,7 @@ master::CoreOptions MasterOptions(const ServiceRules& rules) {
   options.max_unknown_replicas = 10'000;  // nobody is there to approve their erasure
   options.min_free_bytes = 0;
   options.min_coded_bytes = 1;
+  options.queue_room_bytes = 100 << 10;
   options.version = "simulated";
   options.rules = rules;
   return options;
@@ -38,7 +39,8 @@ Mix DrawMix(World& world, const ServiceOptions& options) {
   for (Mix each = 1; each < kCold; each *= 2) drawn |= world.Chance(400) ? each : 0;
   World dice(options.seed << 20, false);  // so that a further feature shifts no canary's seeds
   for (const Mix each : {kLocks, kFeed, kMoves, kCopies}) drawn |= dice.Chance(400) ? each : 0;
-  return options.mix.value_or(dice.Chance(600) ? drawn | kMetadata : drawn);
+  drawn |= dice.Chance(600) ? Mix{kMetadata} : 0;
+  return options.mix.value_or(dice.Chance(500) ? drawn | kQueues : drawn);
 }
 
 Mix FitToFocus(Mix mix, const ServiceOptions& options) {
@@ -67,7 +69,7 @@ Mix FitToFocus(Mix mix, const ServiceOptions& options) {
     case Focus::kRotatedRestore:
       return (mix & (kFailover | kCold)) | kRestore;
     case Focus::kVolumes:
-      return mix & (kFailover | kQuotas | kDrains | kLocks | kFeed | kMoves | kCopies);
+      return mix & (kFailover | kQuotas | kDrains | kLocks | kFeed | kMoves | kCopies | kQueues);
     case Focus::kLateWriter:
     case Focus::kLateSync:
       return mix & kQuotas;
@@ -77,11 +79,11 @@ Mix FitToFocus(Mix mix, const ServiceOptions& options) {
     case Focus::kTurns:
       return mix & (kFailover | kQuotas | kCold);
     case Focus::kReturns:
-      return mix & ~(kDrains | kRestore | kQuotas);
+      return mix & ~(kDrains | kRestore | kQuotas | kQueues);
     case Focus::kReadOnlyDisks:
-      return mix & ~(kDrains | kRestore | kFailover);
+      return mix & ~(kDrains | kRestore | kFailover | kQueues);
     case Focus::kMovedDisks:
-      return options.seed % 2 == 1 ? mix & kFailover : mix & ~(kDrains | kRestore);
+      return options.seed % 2 == 1 ? mix & kFailover : mix & ~(kDrains | kRestore | kQueues);
     case Focus::kFrozenRelay:
       return mix & kFailover;
     default:
@@ -181,7 +183,8 @@ ClientNode& Cluster::AddClient(ClientNode::Options client) {
   client.client = {.masters = masters.addresses(),
                    .name = NodeName(node),
                    .request_timeout_ms = 20'000,
-                   .hard = world.Chance(200)};
+                   .hard = world.Chance(200),
+                   .write_behind = client.client.write_behind};
   if (world.Chance(300)) client.client.window_bytes = 64 << 10;
   if (world.Chance(300)) client.client.read_ahead_bytes = 64 << 10;
   if (world.Chance(250)) client.client.max_leases = world.Between(2, 5);

@@ -115,7 +115,7 @@ void MoveUser::Race(const App& app) {
   const size_t other = 1 + one % (kParents - 1);
   // Every other client belongs to the second volume, if there are two.
   ClientNode& rival = *cluster_.clients[world.Random(cluster_.clients.size())];
-  if (!rival.idle() ||
+  if (!rival.idle() || rival.queues() ||
       (cluster_.options.focus == Focus::kVolumes && (rival.node() + app.process.node) % 2 != 0))
     return;
   world.Mark("two directories raced into each other");

@@ -65,11 +65,11 @@ class Simulation {
  private:
   Applications& InUse() { return sites_.front().site().rolled_back ? sites_.back() : sites_.front(); }
 
-  void AddClient() {
+  void AddClient(bool write_behind = false) {
     const bool second = options_.focus == Focus::kVolumes && cluster_.clients.size() % 2 == 1;
     const auto used = [this, second]() -> Applications& { return second ? sites_.back() : InUse(); };
     const auto inspect = [this, used](NodeId node, client::ClientImpl& client) { watch_.Inspect(node, client, used().site()); };
-    cluster_.AddClient({.step = [used](const App& app) { used().Step(app); }, .inspect = inspect}).Boot();
+    cluster_.AddClient({.client = {.write_behind = write_behind}, .step = [used](const App& app) { used().Step(app); }, .inspect = inspect}).Boot();
   }
 
   void Boot() {
@@ -82,6 +82,7 @@ class Simulation {
       server->Boot();
       cluster_.Await("a server joins", 20'000, [&] { return server->disk().identity().server == server->id() ? "" : "it has no id"; });
     }
+    for (int count = cluster_.Has(kQueues) ? 2 : 0; count > 0; --count) AddClient(/*write_behind=*/true);
     for (int64_t count = options_.focus == Focus::kVolumes ? 4 : world_.Between(2, 3); count > 0; --count) AddClient();
   }
 

@@ -54,8 +54,8 @@ inline constexpr Focus kLastFocus = Focus::kReturns;
 Focus FocusOfSeed(uint64_t seed);
 
 // The features that meet in a run.
-enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256, kLocks = 512, kFeed = 1024, kMoves = 2048, kCopies = 4096, kMetadata = 8192 };
-inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold", "clones", "locks", "feed", "moves", "copies", "metadata"};
+enum Ingredient : uint32_t { kSnapshots = 1, kQuotas = 2, kRecords = 4, kTransactions = 8, kDrains = 16, kFailover = 32, kRestore = 64, kCold = 128, kClones = 256, kLocks = 512, kFeed = 1024, kMoves = 2048, kCopies = 4096, kMetadata = 8192, kQueues = 16384 };
+inline constexpr const char* kIngredientNames[] = {"snapshots", "quotas", "records", "transactions", "drains", "failover", "restore", "cold", "clones", "locks", "feed", "moves", "copies", "metadata", "queues"};
 using Mix = uint32_t;
 // As `--with` takes it.
 std::string MixName(Mix mix);

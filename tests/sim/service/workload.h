@@ -19,6 +19,7 @@ struct App {
   client::Client& client;
   const Process& process;
   client::Caller caller;
+  bool queues = false;  // it has write_behind
 };
 
 // The part of an inode number that snapshots keep. It tells the files of one directory apart.
