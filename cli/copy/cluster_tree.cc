@@ -323,9 +323,10 @@ class ClusterTree final : public Tree {
   }
   Status MakeDirectory(const std::string& path, uint32_t mode) override {
     CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));
-    return client_->Mkdir(caller_, parent.parent, parent.name, mode)
-        .status()
-        .WithContext("mkdir " + Name(path));
+    Status made = client_->Mkdir(caller_, parent.parent, parent.name, mode).status();
+    if (made.code() == StatusCode::kAlreadyExists && parent.parent == kRootInode && Resolve(path, false).code() == StatusCode::kNotFound)
+      made = {made.code(), "it is a volume, which this copy does not enter from /; give it as the destination"};
+    return made.WithContext("mkdir " + Name(path));
   }
   Status MakeSymlink(const std::string& path, const std::string& target) override {
     CAIRN_ASSIGN_OR_RETURN(const auto parent, Parent(path));

@@ -234,8 +234,9 @@ class RollingRestart {
 
   static Status ProblemOf(const std::string& machine, const proto::RestartAnswer& answer) {
     if (answer.problem().empty()) return Status::Ok();
-    return {StatusCode::kFailedPrecondition,
-            fmt::format("stopped at {}: {}; correct that and repeat the command", machine, answer.problem())};
+    return {
+        StatusCode::kFailedPrecondition,
+        fmt::format("stopped at {}: {}. Repeat the command when that is solved", machine, answer.problem())};
   }
 
   // Returns those that have not answered within two runs of their timers.
@@ -254,7 +255,10 @@ class RollingRestart {
                            [&](const std::string& name) { return !answers_.contains(name); });
       if (silent.empty() || (RestartNowMs() > until_ms && view_.restart_answers().empty()))
         return std::string();
-      return std::string("the machines answer at their next sync, within a minute");
+      return fmt::format(
+          "no answer yet from {}{}; that takes a minute, and --skip leaves out one that is off",
+          fmt::join(std::span(silent).first(std::min<size_t>(silent.size(), 3)), ", "),
+          silent.size() > 3 ? " and others" : "");
     });
     CAIRN_RETURN_IF_ERROR(awaited);
     return silent;

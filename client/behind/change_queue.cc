@@ -120,6 +120,7 @@ std::vector<QueuedChange*> ChangeQueue::TakeBatch() {
     batch.reserve(count);
     for (size_t i = 0; i < count; ++i) batch.push_back(&changes_[i]);
     taken_ = batch.back()->number;
+    advanced_ns_ = now_ns;
     return batch;
   }
   return {};
@@ -127,6 +128,7 @@ std::vector<QueuedChange*> ChangeQueue::TakeBatch() {
 
 void ChangeQueue::NoteProgress() {
   ++progress_;
+  advanced_ns_ = clock_->NowNanos();
   progressed_.NotifyAll();
 }
 

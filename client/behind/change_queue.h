@@ -36,6 +36,7 @@ class ChangeQueue {
   // False while the queue is being given up; its overlay may then show what will never be.
   bool sound() const CAIRN_REQUIRES(mu) { return failure_.ok(); }
   uint64_t newest() const CAIRN_REQUIRES(mu) { return next_ - 1; }
+  uint64_t discarded() const CAIRN_REQUIRES(mu) { return discarded_; }
   bool Full() const CAIRN_REQUIRES(mu) {
     return !changes_.empty() && (changes_.size() >= kMostChanges || !HasRoomFor(kMostFileBytes));
   }
@@ -59,6 +60,7 @@ class ChangeQueue {
   Status TakeLoss(InodeId inode) CAIRN_EXCLUDES(mu);
   // For recalls: one short wait. The result grows while the queue advances.
   uint64_t Hurry(uint64_t through) CAIRN_REQUIRES(mu);
+  int64_t advanced_ns() const CAIRN_REQUIRES(mu) { return advanced_ns_; }
   // Whatever is not done yet will be discarded.
   void Fail(const Status& why) CAIRN_REQUIRES(mu);
 
@@ -95,6 +97,7 @@ class ChangeQueue {
   uint64_t retired_ CAIRN_GUARDED_BY(mu) = 0;
   uint64_t hurry_through_ CAIRN_GUARDED_BY(mu) = 0;
   uint64_t progress_ CAIRN_GUARDED_BY(mu) = 0;
+  int64_t advanced_ns_ CAIRN_GUARDED_BY(mu) = 0;
   Status failure_ CAIRN_GUARDED_BY(mu);
   Status last_failure_ CAIRN_GUARDED_BY(mu);
   uint64_t discarded_ CAIRN_GUARDED_BY(mu) = 0;

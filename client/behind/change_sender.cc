@@ -176,7 +176,7 @@ ChangeSender::Sent ChangeSender::Begin(QueuedChange& change, proto::Request requ
     options.on_reply = [this, opened](const proto::Reply& reply) {
       const proto::Attr& attr = reply.entry().attr();
       opened->file = ports_.files->Open(InodeId(attr.inode()), attr.chunk_bytes());
-      opened->only_tenure = ports_.cache->Lease(InodeId(attr.inode())).tenure;
+      opened->queued_tenure = ports_.cache->Lease(InodeId(attr.inode())).tenure;
     };
   } else if (request.has_mkdir()) {
     options.on_reply = [this](const proto::Reply& reply) {
@@ -213,15 +213,21 @@ Status ChangeSender::Attach(QueuedChange& change) {
   const HandlePtr handle = ports_.handles->Find(file.handle);
   const Status written = Persist([&] {
     const InterruptScope scope([this] { return !queue_.failure().ok(); });
-    // Without the lease that came with the name, others may have written since.
-    if (handle->only_tenure == 0) return Status(StatusCode::kLeaseLost, "the file's lease was lost");
+    CAIRN_RETURN_IF_ERROR(ports_.session->WaitLeasesValid(kUntilAnsweredMs));
+    // The file's own lease may have been recalled. Its directory's keeps others from finding it.
+    if (ports_.cache->Lease(change.names.front().first).kind != LeaseKind::kWrite)
+      return Status(StatusCode::kLeaseLost, "the mount has lost its lease on the directory");
     if (!file.data.empty())
       CAIRN_RETURN_IF_ERROR(
           ports_.writes->Write(file.handle, 0, std::as_bytes(std::span(file.data)), std::nullopt).status());
-    return ports_.attribute_writer->HoldTimes(handle->file, times);
+    Status held = ports_.attribute_writer->HoldTimes(handle->file, times);
+    if (held.code() != StatusCode::kLeaseLost) return held;
+    return ports_.attribute_writer
+        ->SetAttr(file.caller, file.inode, {.atime = times.atime, .mtime = times.mtime})
+        .status();
   });
   CAIRN_RETURN_IF_ERROR(written);
-  handle->only_tenure = 0;
+  handle->queued_tenure.reset();
   ports_.session->meter().Count({file.inode.value(), file.caller.uid}, 0, file.data.size());
   const MutexLock lock(queue_.mu);
   queue_.CountBytes(-static_cast<int64_t>(std::exchange(file.data, {}).size()));

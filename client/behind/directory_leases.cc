@@ -16,6 +16,7 @@ constexpr size_t kMostWishes = 65'536;
 constexpr uint32_t kMostInodesAsked = 1 << 18;
 // Beyond the write timeout, since a queued unlink may wait that long for a third client that is silent.
 constexpr int64_t kRecallMarginNanos = 2 * kNanosPerSecond;
+constexpr int64_t kStalledAttachNanos = 500 * kNanosPerMilli;
 
 }  // namespace
 
@@ -92,8 +93,13 @@ bool DirectoryLeases::Ask(const Caller& caller, InodeId directory, uint32_t inod
     if (ports_.clock->NowNanos() < WishOf(directory).withheld_until_ns) return;
     held_[directory] = {terms.removals_only(), terms.chunk_bytes(), ports_.clock->NowNanos()};
   };
+  {
+    const MutexLock lock(queue_.mu);
+    asked_.insert(directory);
+  }
   const auto reply = ports_.master->CallAs(caller, std::move(request), granted);
   const MutexLock lock(queue_.mu);
+  asked_.erase(asked_.find(directory));
   if (reply.code() == StatusCode::kNotSupported) back_until_ns_ = ports_.clock->NowNanos() + kWithheldNanos;
   if (!reply.ok()) Withhold(directory);
   return reply.ok();
@@ -161,6 +167,11 @@ bool DirectoryLeases::OnRecall(const proto::RecallItem& item) {
   return AwaitedBy(inode) != 0;
 }
 
+bool DirectoryLeases::AwaitsFirstUse(InodeId inode) {
+  const MutexLock lock(queue_.mu);
+  return asked_.contains(inode) && queue_.discarded() == 0;
+}
+
 bool DirectoryLeases::AwaitQueued(const proto::RecallItem& item) {
   const InodeId inode(item.inode());
   if (!ports_.rules.Hold(ServiceRule::kRecallAwaitsQueue)) return true;
@@ -173,6 +184,9 @@ bool DirectoryLeases::AwaitQueued(const proto::RecallItem& item) {
       const MutexLock lock(queue_.mu);
       const uint64_t awaited = AwaitedBy(inode);
       if (awaited == 0) return queue_.sound();
+      // An earlier file may be waiting for a quota grant, which comes only when this lease is back.
+      if (queue_.overlay().Find(inode)->file && now_ns - queue_.advanced_ns() > kStalledAttachNanos)
+        return true;
       // While no master takes changes, nobody is served sooner if these are given up.
       const bool paused = ports_.session->Away() || now_ns < grace_until_ns_;
       if (const uint64_t before = std::exchange(done, queue_.Hurry(awaited)); before != done || paused)

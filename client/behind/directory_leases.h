@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "client/behind/change_queue.h"
 #include "client/cache/lease_cache.h"
@@ -60,6 +61,7 @@ class DirectoryLeases final : public QueuedWork {
   void OnGreeted(const proto::HelloReply& reply) override;
   bool OnRecall(const proto::RecallItem& item) override;
   bool AwaitQueued(const proto::RecallItem& item) override;
+  bool AwaitsFirstUse(InodeId inode) override;
 
  private:
   struct Wish {
@@ -77,6 +79,7 @@ class DirectoryLeases final : public QueuedWork {
   const Ports ports_;
   ChangeQueue& queue_;
   std::unordered_map<InodeId, Held> held_ CAIRN_GUARDED_BY(queue_.mu);
+  std::unordered_multiset<InodeId> asked_ CAIRN_GUARDED_BY(queue_.mu);
   Lru<InodeId, Wish> wishes_ CAIRN_GUARDED_BY(queue_.mu);
   int64_t used_ns_ CAIRN_GUARDED_BY(queue_.mu) = 0;  // of any directory
   int64_t back_until_ns_ CAIRN_GUARDED_BY(queue_.mu) = 0;

@@ -195,8 +195,8 @@ struct OpenHandle {
   bool opened_shared = false;
   uint64_t opened_tenure = 0;
   uint64_t opened_size = 0;
-  // Not 0 while it takes bytes that a program wrote long ago: they must not land under a later lease.
-  std::atomic<uint64_t> only_tenure{0};
+  // Set while the write-behind thread has it alone. Under a later lease, that writes only to an empty file.
+  std::optional<uint64_t> queued_tenure;
   HandleAppendState appends;  // guarded by file->mu
   // A lock held through this handle was lost: what its owner believes to be alone with may be somebody else's.
   std::atomic<bool> lock_lost{false};

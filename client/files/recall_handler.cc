@@ -111,10 +111,11 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
   const bool sent = queued_ != nullptr && queued_->AwaitQueued(item);
   if (const FilePtr file = files_->Find(inode)) return ReturnLease(file, item);
   const std::optional<NodeView> view = sent ? cache_->Peek(inode) : std::nullopt;
-  const bool complete_directory = view && view->attr.type == FileType::kDirectory;
+  const bool complete_directory =
+      view ? view->attr.type == FileType::kDirectory : sent && queued_->AwaitsFirstUse(inode);
   proto::RecallReply answer;
   answer.set_keep(proto::LEASE_NONE);
-  if (MayReadOn(item) && (complete_directory || cache_->Lease(inode).kind == LeaseKind::kRead)) {
+  if (MayReadOn(item) && ((view && complete_directory) || cache_->Lease(inode).kind == LeaseKind::kRead)) {
     cache_->Lower(inode, item.number());  // a file's is lowered already
     answer.set_keep(proto::LEASE_READ);
   } else {

@@ -57,6 +57,8 @@ class QueuedWork {
   virtual bool OnRecall(const proto::RecallItem& item) = 0;
   // For a bounded time. False: the changes are being discarded.
   virtual bool AwaitQueued(const proto::RecallItem& item) = 0;
+  // The inode is a directory whose lease may be on its way, and nothing was ever discarded.
+  virtual bool AwaitsFirstUse(InodeId inode) = 0;
 };
 
 class RecallHandler {

@@ -110,8 +110,8 @@ Status WriteOps::WriteStep(Operation& op, OpenHandle& handle, uint64_t* offset, 
                            const RequestedWrite& write, AppendPiece& piece) {
   OpenFile& file = *handle.file;
   WriteOrigin* const origin = WriteOriginScope::Current();
-  if (const uint64_t tenure = handle.only_tenure; tenure != 0 && tenure != op.lease.tenure)
-    return {StatusCode::kIoError, "the lease of inode " + ToString(file.inode) + " was lost before its bytes were sent"};
+  if (handle.queued_tenure && *handle.queued_tenure != op.lease.tenure && file.data->Size() != op.applied)
+    return {StatusCode::kIoError, "another client wrote inode " + ToString(file.inode) + " before its first bytes were sent"};
   if (origin != nullptr) CAIRN_RETURN_IF_ERROR(CheckHiddenAppend(handle, write, *origin));
   if (write.append) {
     if (op.applied == 0) *offset = file.data->Size();

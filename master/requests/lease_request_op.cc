@@ -159,9 +159,9 @@ Progress LeaseRequestOp::GrantDirectory(InodeId inode) {
   constexpr uint32_t kMostReservedInodes = 1 << 18;
   if (const uint32_t wanted = request_.lease().reserve_inodes(); wanted != 0 && reserved_index_ == 0) {
     proto::SessionRecord record = SessionRecordOf(deps_.meta, session).value_or(proto::SessionRecord());
-    const auto [first, end] = deps_.ids.NextInodes(std::min(wanted, kMostReservedInodes));
-    record.set_next_inode(first);
-    record.set_end_inode(end);
+    reserved_ = deps_.ids.NextInodes(std::min(wanted, kMostReservedInodes));
+    record.set_next_inode(reserved_.first);
+    record.set_end_inode(reserved_.second);
     deps_.pipeline.Put(Family::kSessions, keys::Session(session), record.SerializeAsString());
     // No client keeps this for a replay, and creates that were answered rely on it.
     reserved_index_ = deps_.pipeline.log_index();
@@ -303,12 +303,12 @@ Progress LeaseRequestOp::Answer(InodeId inode) {
     *reply.mutable_layout()->mutable_attr() = *std::move(attributes);
   }
   if (request_.lease().for_queue()) {
-    const proto::SessionRecord record = SessionRecordOf(deps_.meta, session).value_or(proto::SessionRecord());
     proto::QueueTerms* terms = reply.mutable_layout()->mutable_queue();
     terms->set_removals_only(!queues().HasRoom(inode));
     if (const auto policy = EffectivePolicy(deps_.meta, inode); policy.ok()) terms->set_chunk_bytes(policy->chunk_bytes());
-    terms->set_next_inode(record.next_inode());
-    terms->set_end_inode(record.end_inode());
+    // Not the session's record: another request's range may not be on disk yet.
+    terms->set_next_inode(reserved_.first);
+    terms->set_end_inode(reserved_.second);
   }
   if (const auto end = deps_.recoveries.EndWithoutRoom(inode); end && *end > reply.layout().attr().size())
     reply.mutable_layout()->mutable_attr()->set_size(*end);

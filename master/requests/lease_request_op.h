@@ -73,6 +73,7 @@ class LeaseRequestOp final : public RequestOp {
   QuotaCheck quota_{deps_.quota, *this, request_};
   bool truncated_ = false;
   int64_t roll_until_ns_ = 0;
+  std::pair<uint64_t, uint64_t> reserved_;  // inode numbers, as first and end
   uint64_t reserved_index_ = 0;
   uint64_t emptied_index_ = 0;  // log index of EmptyWithoutRoom
 };

@@ -183,3 +183,17 @@ def test_a_host_with_one_volume_queues_in_directories_that_are_queued_too(start,
     queue = site.json("mount", "status", site.fast)[0]["queue"]
     assert queue["sent"] > 100
     assert queue["discarded"] == 0
+
+
+def test_files_that_need_more_than_their_first_quota_grant_pass_a_failover(begin):
+    site = begin("--masters=3")
+    site.cairn("volume", "set", "v", "--quota", "1500M")
+    folder = site.leased_folder("d")
+    for number in range(600):
+        if number == 100:
+            site.kill(site.leader())
+        (folder / str(number)).write_bytes(bytes([number % 256]) * (600_000 if number % 10 == 0 else 100))
+    site.cairn("sync", "cairn:/v")
+    assert site.queue()["sent"] > 100
+    assert site.queue()["discarded"] == 0
+    assert (site.top / "d/100").read_bytes() == bytes([100]) * 600_000

@@ -73,6 +73,7 @@ def test_root_on_a_master_reaches_volumes_but_no_walk_from_the_top_changes_them(
         assert (whole.returncode, whole.stdout, "volumes" in whole.stderr) == (0, "kept\n" * 2, False), whole
         assert (part.returncode, part.stdout) == (0, "kept\n") and "some volumes" in part.stderr, part
         assert "photos" not in part.stderr
+    assert "it is a volume" in m1.attempt("cairn rsync -a /root/copy/ cairn:/").stderr
     before = m1.run("cairn ls -lR /photos")
     m1.run("""cairn chown -R 9 /; cairn chmod -R 777 '/*'; cairn find / -name f -delete
         cairn cp /root/f cairn:/; cairn rsync --remove-source-files cairn:/ /root/moved

@@ -24,7 +24,8 @@ from harness.loop_disk import LoopDisk
 WORKLOADS = Sed, Redirect, Move, Copy, Tar, Rsync, Git, Log, SyncedLog, OpenLog, Sqlite, SqliteWal, Postgres
 # Any three of the four choices occur in all their combinations. The first two variants run by default.
 VARIANTS = ["one-periodic-forgetful", "three-features", "three-periodic-features-forgetful", "three-periodic",
-            "three-forgetful", "one-periodic-features", "one-features-forgetful", "one-plain"]
+            "three-forgetful", "one-periodic-features", "one-features-forgetful", "one-plain",
+            "three-periodic-queues-forgetful", "one-features-queues"]
 CUTS = int(os.environ.get("CAIRN_POWER_CUTS", 2 * len(Syncs)))
 CHOSEN = VARIANTS[:max(1, CUTS // len(Syncs))]
 CUTS_EACH = math.ceil(CUTS / len(CHOSEN))
@@ -66,7 +67,8 @@ def check_named(site, earlier, findings):
         records = [each for each in site.rolled_back() if each not in earlier]
         paths = {site.top / each["path"].lstrip("/") for each in records}
         inodes = {path.stat().st_ino for path in paths if path.exists()}  # git's objects may have two names
-        return [path for path in findings.losses if path.stat().st_ino not in inodes]
+        # A mount with write_behind leaves a record of the directory.
+        return [path for path in findings.losses if not {path.stat().st_ino, path.parent.stat().st_ino} & inodes]
 
     if findings.losses and not wait_until(lambda: not unnamed(), 0 if findings.faults else 20):
         for path in unnamed():
@@ -83,10 +85,10 @@ def conclude(seed, findings, scratch):
 
 @pytest.mark.parametrize("variant", CHOSEN)
 def test_cairn_keeps_the_rules_and_names_its_losses(variant, start, scratch, memory):
-    single, periodic, features = (word in variant for word in ("one", "periodic", "features"))
+    single, periodic, features, queues = (word in variant for word in ("one", "periodic", "features", "queues"))
     # Without TLS, whose handshakes would take much of each boot.
-    site = start("--open", f"--policy=chunk_bytes={CHUNK_BYTES}", masters=1 if single else 3,
-                 periodic_sync=periodic, forgetful="forgetful" in variant)
+    site = start("--open", f"--policy=chunk_bytes={CHUNK_BYTES}", *["--mount-flag=-owrite_behind"] * queues,
+                 masters=1 if single else 3, periodic_sync=periodic, forgetful="forgetful" in variant)
     site.cairn("volume", "create", "work")
     top = site.top / "work"
     workloads = [kind(top, memory) for kind in WORKLOADS]
@@ -97,7 +99,7 @@ def test_cairn_keeps_the_rules_and_names_its_losses(variant, start, scratch, mem
     for seed in seeds(VARIANTS.index(variant)):
         earlier = site.rolled_back()
         findings = crash(seed, workloads, site.cut, site.boot, PERIODIC_SYNC_S if periodic else math.inf,
-                         MASTER_SYNC_S if single else 0)
+                         MASTER_SYNC_S if single or queues else 0)
         check_named(site, earlier, findings)
         conclude(seed, findings, scratch)
     if features:

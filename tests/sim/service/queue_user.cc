@@ -85,15 +85,14 @@ void QueueUser::Run(const App& app, Burst& burst) {
     burst.calls.push_back(std::move(call));
     burst.doubtful.clear();
     if (app.client.Stats().queued_changes > 1) world.Mark("several changes were queued");
-    if (world.Chance(30) &&
-        site_.Note(app, "sync of " + burst.name, app.client.FsyncInode(burst.calls[0].after[""].inode)) &&
-        !discarded())
+    if (world.Chance(30) && app.client.FsyncInode(burst.calls[0].after[""].inode).ok() && !discarded())
       burst.synced = burst.calls.size() - 1;
     if (world.Chance(pause_permille)) site_.Pause(world.Chance(30) ? 1'500 : 60);
   }
   if (discarded()) world.Mark("queued changes were discarded");
-  if (discarded() && !tight_)
-    site_.Note(app, burst.name, {StatusCode::kIoError, app.client.Stats().discard_reason});
+  if (const std::string why = app.client.Stats().discard_reason;
+      discarded() && why.find("quota") == std::string::npos)
+    site_.Note(app, burst.name, {StatusCode::kIoError, why});
   burst.ended = true;
 }
 
@@ -109,7 +108,7 @@ Status QueueUser::Change(const App& app, Burst& burst, Call& call) {
   const bool empty = next == tree.end() || !next->first.starts_with(path + "/");
   const auto noted = [&](const std::string& what, const Status& status) {
     const std::string text = fmt::format("{} #{}: {} {}", burst.name, burst.calls.size(), what, path);
-    site_.Note(app, text, status);
+    if (!tight_ || status.code() != StatusCode::kIoError) site_.Note(app, text, status);
     const bool wrong = status.code() == StatusCode::kNotFound || status.code() == StatusCode::kAlreadyExists;
     if (wrong && !site_.errors_allowed && !tight_) site_.Require(text, status.ToString());
     return status;
@@ -124,7 +123,9 @@ Status QueueUser::Change(const App& app, Burst& burst, Call& call) {
     return noted("symlink", made(app.client.Symlink(app.caller, parent, name, "target")));
   if (!node.inode) return noted("create", MakeFile(app, burst, call, path));
   if (!empty || (node.type != FileType::kSymlink && world.Chance(150))) {
-    const client::SetAttributes change{.mode = 0700 | (burst.calls.size() & 077)};
+    // It takes a right away, since any mount may hold back a mode that only adds some.
+    const client::SetAttributes change{.mode =
+                                           directory ? 0700 | (burst.calls.size() & 077) : node.mode ^ 0005};
     return noted("chmod", made(app.client.SetAttr(app.caller, node.inode, change)));
   }
   call.follows_closes = true;

@@ -148,7 +148,8 @@ class Simulation {
     AddClient();
     Administrator* administrator = faults_.administrator();
     const int64_t list_after_ms = world_.now() + options_.peace_ms / 2;
-    const auto why_not_whole = [&] {
+    const auto why_not_whole = [&]() -> std::string {
+      if (cluster_.masters.committing()) return "the master is in a round";  // whose budget the checks' reads would spend
       restorer_.AcceptLosses();
       if (administrator != nullptr) administrator->ReturnServers();
       const std::string why = wholeness_.WhyNot();
