@@ -110,13 +110,16 @@ void DirectoryLeases::Lower(Which which) {
   request.mutable_credentials()->set_groups_known(true);
   const MutexLock lock(queue_.mu);
   const int64_t now_ns = ports_.clock->NowNanos();
+  std::vector<std::pair<InodeId, uint64_t>> lowered;
   // By the cache, which also has leases that came too late to be used.
   for (const auto& [directory, number] : ports_.cache->WrittenDirectories()) {
     const auto held = held_.find(directory);
     const bool in_use = held != held_.end() && now_ns - held->second.used_ns < kIdleDirectoryNanos;
-    if (queue_.overlay().Find(directory) != nullptr || (in_use && which == Which::kIdle)) continue;
+    if (queue_.overlay().Find(directory) != nullptr || asked_.contains(directory) ||
+        (in_use && which == Which::kIdle))
+      continue;
     if (held != held_.end()) held_.erase(held);
-    ports_.cache->Lower(directory, number);
+    lowered.emplace_back(directory, number);
     proto::InodeCommit* commit = request.mutable_write_back()->add_commits();
     commit->set_inode(directory.value());
     commit->set_lease(number);
@@ -128,6 +131,8 @@ void DirectoryLeases::Lower(Which which) {
   });
   // Under the lock, so that it is ahead of a new request for one of these leases.
   if (request.has_write_back()) ports_.session->Post(std::move(request), /*elsewhere=*/true);
+  // Afterwards, so that no eviction of a read lease overtakes the commit.
+  for (const auto& [directory, number] : lowered) ports_.cache->Lower(directory, number);
 }
 
 void DirectoryLeases::StandBack() {
@@ -164,12 +169,18 @@ bool DirectoryLeases::OnRecall(const proto::RecallItem& item) {
   // A recall of an earlier read lease that crosses a grant ends the use of that grant too.
   const bool held = held_.erase(inode) != 0;
   if (held || (view && view->attr.type == FileType::kDirectory && !item.for_room())) Withhold(inode);
+  // After a discard, the recall may mean an earlier lease, which must end without a commit.
+  const Overlay::Node* node = queue_.overlay().Find(inode);
+  if (node != nullptr ? node->attr.type == FileType::kDirectory && node->made_by != 0
+                      : asked_.contains(inode) && queue_.discarded() == 0)
+    discards_at_recall_.try_emplace(inode, queue_.discarded());
   return AwaitedBy(inode) != 0;
 }
 
-bool DirectoryLeases::AwaitsFirstUse(InodeId inode) {
+bool DirectoryLeases::EndedWhole(InodeId inode) {
   const MutexLock lock(queue_.mu);
-  return asked_.contains(inode) && queue_.discarded() == 0;
+  const auto noted = discards_at_recall_.extract(inode);
+  return !noted.empty() && noted.mapped() == queue_.discarded() && queue_.sound() && AwaitedBy(inode) == 0;
 }
 
 bool DirectoryLeases::AwaitQueued(const proto::RecallItem& item) {

@@ -61,7 +61,7 @@ class DirectoryLeases final : public QueuedWork {
   void OnGreeted(const proto::HelloReply& reply) override;
   bool OnRecall(const proto::RecallItem& item) override;
   bool AwaitQueued(const proto::RecallItem& item) override;
-  bool AwaitsFirstUse(InodeId inode) override;
+  bool EndedWhole(InodeId inode) override;
 
  private:
   struct Wish {
@@ -80,6 +80,7 @@ class DirectoryLeases final : public QueuedWork {
   ChangeQueue& queue_;
   std::unordered_map<InodeId, Held> held_ CAIRN_GUARDED_BY(queue_.mu);
   std::unordered_multiset<InodeId> asked_ CAIRN_GUARDED_BY(queue_.mu);
+  std::unordered_map<InodeId, uint64_t> discards_at_recall_ CAIRN_GUARDED_BY(queue_.mu);
   Lru<InodeId, Wish> wishes_ CAIRN_GUARDED_BY(queue_.mu);
   int64_t used_ns_ CAIRN_GUARDED_BY(queue_.mu) = 0;  // of any directory
   int64_t back_until_ns_ CAIRN_GUARDED_BY(queue_.mu) = 0;

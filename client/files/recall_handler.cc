@@ -112,11 +112,14 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
   if (const FilePtr file = files_->Find(inode)) return ReturnLease(file, item);
   const std::optional<NodeView> view = sent ? cache_->Peek(inode) : std::nullopt;
   const bool complete_directory =
-      view ? view->attr.type == FileType::kDirectory : sent && queued_->AwaitsFirstUse(inode);
+      (queued_ != nullptr && queued_->EndedWhole(inode)) || (view && view->attr.type == FileType::kDirectory);
   proto::RecallReply answer;
   answer.set_keep(proto::LEASE_NONE);
-  if (MayReadOn(item) && ((view && complete_directory) || cache_->Lease(inode).kind == LeaseKind::kRead)) {
-    cache_->Lower(inode, item.number());  // a file's is lowered already
+  const bool lowers_directory = MayReadOn(item) && view && complete_directory;
+  if (lowers_directory) {
+    answer.set_keep(proto::LEASE_READ);
+  } else if (MayReadOn(item) && cache_->Lease(inode).kind == LeaseKind::kRead) {
+    cache_->Lower(inode, item.number());  // it is lowered already
     answer.set_keep(proto::LEASE_READ);
   } else {
     // Also a write lease that nobody used (its caller gave up): the master has to recover what it announced.
@@ -130,6 +133,8 @@ void RecallHandler::HandleRecall(const proto::RecallItem& item) {
     answer.mutable_commit()->set_keep(answer.keep());
   }
   FinishRecall(item, std::move(answer));
+  // Only now: a read lease can be evicted, and that release would end the write lease without its commit.
+  if (lowers_directory) cache_->Lower(inode, item.number());
 }
 
 // The grant of the lease that is meant may still be on its way. What is cached is of an older one then, and

@@ -57,8 +57,9 @@ class QueuedWork {
   virtual bool OnRecall(const proto::RecallItem& item) = 0;
   // For a bounded time. False: the changes are being discarded.
   virtual bool AwaitQueued(const proto::RecallItem& item) = 0;
-  // The inode is a directory whose lease may be on its way, and nothing was ever discarded.
-  virtual bool AwaitsFirstUse(InodeId inode) = 0;
+  // Afterwards: it is a directory that was being made or leased, and none of its changes is lost. The cache
+  // does not have a lease whose recall came first.
+  virtual bool EndedWhole(InodeId inode) = 0;
 };
 
 class RecallHandler {

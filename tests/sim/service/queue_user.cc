@@ -123,6 +123,11 @@ Status QueueUser::Change(const App& app, Burst& burst, Call& call) {
     return noted("symlink", made(app.client.Symlink(app.caller, parent, name, "target")));
   if (!node.inode) return noted("create", MakeFile(app, burst, call, path));
   if (!empty || (node.type != FileType::kSymlink && world.Chance(150))) {
+    for (const Call& earlier : burst.calls) {  // after a discard, the inode has an earlier name
+      for (const auto& [name_then, then] : earlier.after) {
+        if (then.inode == node.inode) burst.doubtful.insert(name_then);
+      }
+    }
     // It takes a right away, since any mount may hold back a mode that only adds some.
     const client::SetAttributes change{.mode =
                                            directory ? 0700 | (burst.calls.size() & 077) : node.mode ^ 0005};
