@@ -215,7 +215,7 @@ Status ChangeSender::Attach(QueuedChange& change) {
     const InterruptScope scope([this] { return !queue_.failure().ok(); });
     CAIRN_RETURN_IF_ERROR(ports_.session->WaitLeasesValid(kUntilAnsweredMs));
     // The file's own lease may have been recalled. Its directory's keeps others from finding it.
-    if (ports_.cache->Lease(change.names.front().first).kind != LeaseKind::kWrite)
+    if (!ports_.leases->Unreturned(change.names.front().first))
       return Status(StatusCode::kLeaseLost, "the mount has lost its lease on the directory");
     if (!file.data.empty())
       CAIRN_RETURN_IF_ERROR(

@@ -169,12 +169,18 @@ bool DirectoryLeases::OnRecall(const proto::RecallItem& item) {
   // A recall of an earlier read lease that crosses a grant ends the use of that grant too.
   const bool held = held_.erase(inode) != 0;
   if (held || (view && view->attr.type == FileType::kDirectory && !item.for_room())) Withhold(inode);
-  // After a discard, the recall may mean an earlier lease, which must end without a commit.
   const Overlay::Node* node = queue_.overlay().Find(inode);
-  if (node != nullptr ? node->attr.type == FileType::kDirectory && node->made_by != 0
-                      : asked_.contains(inode) && queue_.discarded() == 0)
-    discards_at_recall_.try_emplace(inode, queue_.discarded());
+  const bool being_made = node != nullptr && node->attr.type == FileType::kDirectory && node->made_by != 0;
+  // After a discard, the recall may mean an earlier lease, which must end without a commit.
+  const bool coming = asked_.contains(inode) && queue_.discarded() == 0;
+  const bool granted = wishes_.Peek(inode) != nullptr && ports_.cache->Lease(inode).kind == LeaseKind::kWrite;
+  if (being_made || coming || granted) discards_at_recall_.try_emplace(inode, queue_.discarded());
   return AwaitedBy(inode) != 0;
+}
+
+bool DirectoryLeases::Unreturned(InodeId directory) {
+  const MutexLock lock(queue_.mu);
+  return ports_.cache->Lease(directory).kind == LeaseKind::kWrite || discards_at_recall_.contains(directory);
 }
 
 bool DirectoryLeases::EndedWhole(InodeId inode) {

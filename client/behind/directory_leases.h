@@ -56,6 +56,8 @@ class DirectoryLeases final : public QueuedWork {
   // After a discard, nothing is queued for a while.
   void StandBack() CAIRN_EXCLUDES(queue_.mu);
   void Forget(InodeId directory) CAIRN_REQUIRES(queue_.mu) { held_.erase(directory); }
+  // Also true of a lease that the cache has ignored because its recall came first, as after a failover.
+  bool Unreturned(InodeId directory) CAIRN_EXCLUDES(queue_.mu);
   size_t count() CAIRN_EXCLUDES(queue_.mu);
 
   void OnGreeted(const proto::HelloReply& reply) override;

@@ -96,7 +96,8 @@ def test_a_living_mount_loses_nothing(begin, accident):
     while number < 400 or striker.is_alive():
         if number == 200:
             striker.start()
-        (folder / str(number)).write_bytes(content(number))
+        (folder / str(number // 5)).mkdir(exist_ok=True)
+        (folder / f"{number // 5}/{number}").write_bytes(content(number))
         if number % 40 == 0:
             (folder / "new").write_bytes(content(number))
             (folder / "new").unlink()
@@ -106,7 +107,7 @@ def test_a_living_mount_loses_nothing(begin, accident):
         run("umount", site.fast.parent)
     site.cairn("sync", "cairn:/v")
     for each in range(number):
-        assert (site.top / f"d/{each}").read_bytes() == content(each)
+        assert (site.top / f"d/{each // 5}/{each}").read_bytes() == content(each)
 
 
 def test_a_stuck_queue_holds_others_up_only_for_a_while(begin):
