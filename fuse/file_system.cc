@@ -2,7 +2,7 @@
 
 #include <cerrno>
 
-#include "fuse/file_handles.h"
+#include "fuse/inodes/file_handles.h"
 
 namespace cairn::fuse {
 namespace {

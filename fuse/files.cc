@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "client/lent_read.h"
-#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
 #include "fuse/kernel_protocol.h"
+#include "fuse/permissions/checked_client.h"
 #include "fuse/privileges.h"
-#include "fuse/served_write.h"
+#include "fuse/writes/served_write.h"
 
 namespace cairn::fuse {
 namespace {

@@ -25,9 +25,9 @@
 #include <string>
 
 #include "client/client.h"
-#include "fuse/directory_users.h"
+#include "fuse/caches/directory_users.h"
+#include "fuse/caches/path_cache.h"
 #include "fuse/lookup_counts.h"
-#include "fuse/path_cache.h"
 
 struct fuse_session;
 

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "common/status.h"
-#include "fuse/write_order.h"
+#include "fuse/writes/write_order.h"
 
 struct fuse_session;
 

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "common/ids.h"
-#include "fuse/kept_inode.h"
-#include "fuse/shown_permissions.h"
+#include "fuse/inodes/kept_inode.h"
+#include "fuse/permissions/shown_permissions.h"
 
 namespace cairn::proto {
 class KernelHandover;

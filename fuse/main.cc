@@ -30,9 +30,9 @@
 #include "fuse/mount_status.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
-#include "fuse/remount.h"
-#include "fuse/restarter.h"
-#include "fuse/succession.h"
+#include "fuse/restart/remount.h"
+#include "fuse/restart/restarter.h"
+#include "fuse/restart/succession.h"
 
 namespace cairn::fuse {
 namespace {

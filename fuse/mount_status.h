@@ -9,11 +9,11 @@
 #include <string>
 #include <thread>
 
-#include "fuse/exit_watchers.h"
+#include "fuse/control/exit_watchers.h"
+#include "fuse/control/profile_service.h"
 #include "fuse/file_system.h"
 #include "fuse/mount_session.h"
 #include "fuse/options.h"
-#include "fuse/profile_service.h"
 
 namespace cairn::fuse {
 

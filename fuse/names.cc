@@ -3,9 +3,9 @@
 
 #include <cstdio>  // RENAME_EXCHANGE
 
-#include "fuse/checked_client.h"
-#include "fuse/file_handles.h"
 #include "fuse/file_system.h"
+#include "fuse/inodes/file_handles.h"
+#include "fuse/permissions/checked_client.h"
 
 namespace cairn::fuse {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/capabilities.h"
-#include "fuse/caller_rights.h"
+#include "fuse/permissions/caller_rights.h"
 
 namespace cairn::fuse {
 namespace {

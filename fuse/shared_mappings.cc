@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "client/interrupt.h"
-#include "fuse/thread_calls.h"
+#include "fuse/callers/thread_calls.h"
 #include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {

@@ -27,9 +27,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "fuse/caches/scan_budget.h"
 #include "fuse/helper_threads.h"
 #include "fuse/kernel_cache.h"
-#include "fuse/scan_budget.h"
 
 namespace cairn::proto {
 class KernelHandover;

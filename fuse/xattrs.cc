@@ -3,8 +3,8 @@
 #include <cstring>
 #include <string_view>
 
-#include "fuse/checked_client.h"
 #include "fuse/file_system.h"
+#include "fuse/permissions/checked_client.h"
 
 namespace cairn::fuse {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "fuse/ask_mount.h"
+#include "fuse/control/ask_mount.h"
 #include "fuse/mountpoint.h"
 
 namespace cairn::cli {

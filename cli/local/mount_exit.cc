@@ -9,7 +9,7 @@
 #include "cli/core/mount_query.h"
 #include "cli/local/up.h"
 #include "common/net/local_socket.h"
-#include "fuse/exit_watchers.h"
+#include "fuse/control/exit_watchers.h"
 
 namespace cairn::cli {
 namespace {

@@ -1,4 +1,4 @@
-// Waits until a mount's process has written back and ended; see fuse/exit_watchers.h for its side.
+// Waits until a mount's process has written back and ended; see fuse/control/exit_watchers.h for its side.
 //
 //   const MountExit exit(device);
 //   unmount;

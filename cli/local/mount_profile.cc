@@ -1,4 +1,4 @@
-// mount profile: the other end of fuse/profile_service.h.
+// mount profile: the other end of fuse/control/profile_service.h.
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>

@@ -1,4 +1,4 @@
-// `cairn mount restart`: the other end of fuse/restarter.h.
+// `cairn mount restart`: the other end of fuse/restart/restarter.h.
 
 #include <fmt/format.h>
 #include <poll.h>
@@ -13,7 +13,7 @@
 #include "common/json_names.h"
 #include "common/net/local_socket.h"
 #include "fuse/mountpoint.h"
-#include "fuse/succession.h"
+#include "fuse/restart/succession.h"
 
 namespace cairn::cli {
 namespace {

@@ -77,7 +77,7 @@ CANARIES = [
     Canary("lost_commands_reach_directories", "client/ops/sync_ops.cc",
            "if (!session_->Durable(index))", 'if (!session_->Durable(index) && !Broken("lost_commands_reach_directories"))',
            "client_test", "LossesTest.LostCommands*"),
-    Canary("close_is_told_per_descriptor", "fuse/loss_marks.cc",
+    Canary("close_is_told_per_descriptor", "fuse/writes/loss_marks.cc",
            "if (told_.contains(listener))", 'if (told_.contains(listener) || (Broken("close_is_told_per_descriptor") && !told_.empty()))',
            "fuse_unit_test", "LossMarksTest.NoCloseTakes*"),
     Canary("copied_pieces_are_not_repeated", "client/copy/parts_copy.cc",

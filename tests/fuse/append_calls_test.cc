@@ -1,4 +1,4 @@
-#include "fuse/append_calls.h"
+#include "fuse/writes/append_calls.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -9,7 +9,7 @@
 #include <random>
 #include <sstream>
 
-#include "fuse/write_order.h"
+#include "fuse/writes/write_order.h"
 
 namespace cairn::fuse {
 namespace {

@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <fstream>
 
-#include "fuse/shown_permissions.h"
+#include "fuse/permissions/shown_permissions.h"
 
 namespace cairn::fuse {
 namespace {

@@ -1,5 +1,5 @@
 // The bookkeeping, without a kernel. tests/coherence/size_test.py covers the rest.
-#include "fuse/kernel_sizes.h"
+#include "fuse/sizes/kernel_sizes.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

@@ -1,5 +1,5 @@
 // Which calls report a loss, and how their processes are recognized.
-#include "fuse/loss_marks.h"
+#include "fuse/writes/loss_marks.h"
 
 #include <gtest/gtest.h>
 #include <sys/syscall.h>
@@ -12,7 +12,7 @@
 #include <string>
 #include <thread>
 
-#include "fuse/thread_calls.h"
+#include "fuse/callers/thread_calls.h"
 #include "proto/cairn/handover.pb.h"
 
 namespace cairn::fuse {

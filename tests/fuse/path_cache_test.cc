@@ -1,4 +1,4 @@
-#include "fuse/path_cache.h"
+#include "fuse/caches/path_cache.h"
 
 #include <gtest/gtest.h>
 #include <sys/wait.h>

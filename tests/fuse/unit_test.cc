@@ -5,10 +5,10 @@
 #include "common/log.h"
 #include "fuse/error_log.h"
 #include "fuse/interruption.h"
-#include "fuse/kernel_retries.h"
 #include "fuse/lookup_counts.h"
 #include "fuse/mountpoint.h"
 #include "fuse/options.h"
+#include "fuse/waiting/kernel_retries.h"
 
 namespace cairn::fuse {
 namespace {

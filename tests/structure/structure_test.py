@@ -58,15 +58,20 @@ def includes(sources):
 
 
 def component(path):
-    """Its folder. The state machine's features share a transaction with its core, so they count as one."""
+    """Its folder. The state machine's features share a transaction with its core, so they count as one.
+
+    So do the mount's groups: they are members of its FileSystem, and call back into it.
+    """
+    if path.startswith("fuse/"):
+        return "fuse"
     return re.sub(r"^master/state/(?!ops$).*", "master/state", posixpath.dirname(path))
 
 
-def folder_cycle(sources):
+def folder_cycle(sources, folder_of=component):
     """One include for each step of a cycle between folders; empty if there is none."""
     graph = {}
     for path, header in includes(sources):
-        user, used = component(path), component(header)
+        user, used = folder_of(path), folder_of(header)
         if user != used and posixpath.basename(path) != "main.cc":  # nothing can include a main.cc
             graph.setdefault(user, {})[used] = f"{path} includes {header}"
     try:
@@ -102,6 +107,11 @@ class StructureTest(unittest.TestCase):
 
     def test_folders_depend_on_one_another_one_way(self):
         self.assertEqual(folder_cycle(self.sources), [])
+
+    def test_the_groups_of_the_mount_depend_on_one_another_one_way(self):
+        groups = {path: text for path, text in self.sources.items() if re.match(r"fuse/\w+/", path)}
+        self.assertTrue(groups)
+        self.assertEqual(folder_cycle(groups, posixpath.dirname), [])
 
     def test_a_cycle_through_three_folders_is_found(self):
         ring = {f"m/{user}/x.h": f'#include "m/{used}/x.h"' for user, used in ("ab", "bc", "ca")}
