@@ -119,6 +119,14 @@ def problems(root):
             *release_problems(pages), *source_problems(root, places)]
 
 
+def words(text):
+    """Without sample output: of a `console` block, only the commands count."""
+    def commands(block):
+        return "\n".join(re.findall(r"^[$#] (.*)", block[0], re.M))
+
+    return len(re.sub(r"^```console\n.*?^```", commands, text, flags=re.M | re.S).split())
+
+
 def install_rules(*rules):
     return "".join(f"install({rule} DESTINATION ${{CMAKE_INSTALL_DATADIR}}/doc/cairn COMPONENT common)\n"
                    for rule in rules)
@@ -143,6 +151,13 @@ class DocsTest(unittest.TestCase):
     def test_every_reference_resolves(self):
         found = problems(HERE.parents[2])
         self.assertEqual(len(found), 0, "\n" + "\n".join(found))
+
+    def test_the_words_are_counted(self):
+        self.assertEqual(words("Run it:\n```console\n$ cairn fsck\n0 problems\n```\nDone.\n"), 5)
+        root = HERE.parents[2]
+        pages = [root / name for name in files(root, "README.md", "docs") if name.endswith(".md")]
+        total = sum(words(page.read_text(encoding="utf-8")) for page in pages)
+        print(f"The manual has {total:,} words, sample output aside.")
 
     def test_each_kind_of_mistake_is_found(self):
         self.assertEqual(self.problems_of_sample({}), "")

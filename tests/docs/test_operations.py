@@ -1,0 +1,172 @@
+"""The pages in docs/operations show what the commands print. The cases share one cluster, in order."""
+
+import os
+import re
+import shutil
+
+import pytest
+from fleet import Fleet, together
+from harness import ROOT, run
+from recovering import await_copies, save_key
+from samples import Page
+from setting_up import await_settled, invite, join_lines
+
+PAGES = {path.stem: Page(str(path.relative_to(ROOT))) for path in ROOT.glob("docs/operations/*.md")}
+
+
+class SmallFleet(Fleet):
+    def new_disk(self):
+        """Small enough that a hundred megabytes are worth rebalancing."""
+        disk = self.folder / f"small{len(list(self.folder.glob('small*.img')))}"
+        run("mkfs.ext4", "-q", "-m0", "-E", "lazy_journal_init", f"{disk}.img", "2G")
+        run("mount", "--mkdir", "-o", "loop,noinit_itable", f"{disk}.img", disk)
+        return disk
+
+
+@pytest.fixture(scope="module")
+def fleet(namespaces, binaries, tmp_path_factory):
+    if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
+        pytest.skip("this needs etcd and loop devices")
+    opened = SmallFleet(tmp_path_factory.mktemp("fleet"), binaries)
+    for name in ("m1", "m2", "m3", "s4"):
+        opened.server(name, disks=2 if name == "m2" else 1)
+    yield opened
+    opened.close()
+
+
+@pytest.fixture(scope="module")
+def earlier_failures(request):
+    return request.session.testsfailed
+
+
+@pytest.fixture(autouse=True)
+def story(request, earlier_failures):
+    if request.session.testsfailed > earlier_failures:
+        pytest.skip("an earlier case failed")
+
+
+def show(page, beginning, machine, **options):
+    return PAGES[page].show(beginning, machine.command, **options)
+
+
+def lead(m1):
+    """A loaded machine may have caused an election."""
+    m1.wait("cairn master list | grep -q '^m1 *leader' || { cairn master handover m1; false; }")
+
+
+def test_installing(fleet):
+    m1, m2, m3 = fleet.named("m1 m2 m3")
+    m2.run("mkdir /root/spare; mount --bind /srv/cairn/disk2 /root/spare; "
+           "umount /srv/cairn/disk2; rmdir /srv/cairn/disk2")
+    line = join_lines(show("install", "cairn machine init", m1))[0]
+    show("install", "cairn machine join", m2, token=re.search(r"cairn1-\w+", line)[0])
+    m1.wait("cairn disk list | grep ^cs2")
+    m3.run(line)
+    await_settled(m1, m2, m3)
+    show("install", "cairn machine list", m1)
+    m1.run("cd /mnt/cairn; mkdir data home; head -c 96M /dev/zero | tr '\\0' x | split -b 2M - data/part-; "
+           "echo draft > home/report.odt; cairn sync /")
+
+
+def test_looking_at_a_healthy_cluster(fleet):
+    [m1] = fleet.named("m1")
+    m1.write("/etc/cairn/alarm.conf", 'program = "/usr/bin/true"\n')
+    lead(m1)
+    show("monitoring", "cairn status", m1)
+    show("monitoring", "cairn doctor", m1, exit_code=1)
+    show("monitoring", "cairn status --check", m1)
+    show("monitoring", "cairn alarm", m1)
+    m1.run("rm /etc/cairn/alarm.conf")
+    show("masters", "cairn master list", m1)
+    show("masters", "cairn master verify", m1)
+    show("servers", "cairn disk list", m1)
+    show("security", "cairn identity list", m1)
+    show("troubleshooting", "cairn fsck", m1)
+    show("upgrades", "cairn feature-level", m1)
+    show("backups", "cairn master backup", m1)
+    show("policies", "cairn policy set", m1)
+
+
+def test_mounts(fleet):
+    [m1] = fleet.named("m1")
+    traffic = r"^  .* through relays.*\n"
+    show("mounting", "cairn mount status", m1, omit=traffic)
+    show("mounting", "cairn mount restart", m1)
+    m1.run("cairn machine join --mount /mnt/build --write-behind; "
+           "mkdir /mnt/build/job; cd /mnt/build/job; touch $(seq 100); cairn sync /job")
+    show("mounting", "cairn mount status /mnt/build", m1, omit=traffic)
+
+
+def test_volumes_and_snapshots(fleet):
+    [m1] = fleet.named("m1")
+    m1.run("cairn volume create projects; cairn volume create photos; cairn policy set / trash=7d; "
+           "cairn rm /home/report.odt")
+    show("volumes", "cairn volume create", m1)
+    show("volumes", "cairn trash ls", m1)
+    show("volumes", "cairn quota set", m1)
+    show("snapshots", "cairn snapshot create /projects before-upgrade", m1)
+    show("snapshots", "cairn snapshot create /projects before-restore", m1)
+    show("s3", "cairn chown", m1)
+
+
+def test_a_server_comes_and_goes(fleet):
+    m1, s4 = fleet.named("m1 s4")
+    s4.run(invite(m1))
+    s4.port.renumber("10.86.0.104")
+    show("masters", "cairn machine move", s4)
+    m1.wait("cairn status | grep 'cs4 *up .*10.86.0.104'")
+    show("servers", "cairn rebalance plan", m1)
+    show("servers", "cairn rebalance apply", m1)
+    m1.wait("cairn rebalance status | grep ' left'")
+    show("servers", "cairn rebalance status", m1)
+    m1.run("cairn rebalance set-rate 0; cairn rebalance status --watch")
+    show("servers", "cairn server drain cs4 --rate", m1)
+    m1.run("cairn server undrain cs4")
+    show("servers", "cairn server drain cs4 --wait", m1)
+    show("install", "cairn machine leave", s4)
+    s4.cut_power()
+
+
+def test_servicing_a_server(fleet):
+    m1, m2, m3 = fleet.named("m1 m2 m3")
+    await_settled(m1, m2, m3)
+    show("servers", "cairn server maintenance", m1)
+    m2.run("mount --mkdir --bind /root/spare /srv/cairn/disk2")
+    show("servers", "cairn machine join", m2)
+    m1.wait("cairn disk list | grep 'up *ok .*disk2'")
+    show("servers", "cairn disk drain", m1)
+
+
+def test_restarting(fleet):
+    m1, m2, m3 = fleet.named("m1 m2 m3")
+    for machine in (m1, m2, m3):
+        machine.upgrade(fleet.software)
+    lead(m1)
+    show("upgrades", "cairn machine restart", m1)
+
+
+def test_losing_data(fleet):
+    m1, m3 = fleet.named("m1 m3")
+    m1.run("cairn volume create scratch; cairn policy set /scratch replicas=1,write_quorum=1; "
+           "cairn volume set scratch --servers cs3; seq 100000 | cairn cp - cairn:/scratch/results; "
+           "cairn sync /; cairn volume set scratch --servers all")
+    m3.run("systemctl stop cairn-chunkserver")
+    m1.wait("cairn loss list | grep /scratch/results")
+    show("troubleshooting", "cairn status", m1, omit=r"^ +i .*\n|^Cluster:(.*\n)*")
+    show("backups", "cairn loss list", m1, exit_code=6)
+    show("backups", "cairn loss accept", m1)
+
+
+def test_recovering(fleet):
+    m1, m2, m3 = fleet.named("m1 m2 m3")
+    await_copies(m1)
+    key = save_key(m1)
+    together(m2.cut_power, m3.cut_power)
+    m1 = fleet.reinstall(m1)
+    m1.write("/root/saved-key", key)
+    m1.run("chmod 600 /root/saved-key")
+    show("backups", "cairn machine recover", m1)
+
+
+def test_no_block_was_left_out(fleet):
+    assert [block for page in PAGES.values() for block in page.unchecked()] == []
