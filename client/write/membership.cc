@@ -147,6 +147,11 @@ void Membership::OnReconfigured(ChunkPlace place) {
   } else if (lease_.writing() && chunk.place.chunk != place.chunk) {
     // Under the write lease chunks come by announcements: that one was truncated away since.
   } else if (place.config.epoch > std::max(chunk.place.config.epoch, chunk.place.sealed.epoch)) {
+    // The chunk was sealed here meanwhile, and the master has only the length from before it was opened.
+    if (lease_.writing() && !place.sealed.epoch) {
+      place.length = chunk.place.length;
+      place.allocated_bytes = chunk.place.allocated_bytes;
+    }
     layout_.Install(std::move(place));  // a notice may come late: what is known here is newer then
   }
   monitor_.NotifyAll();

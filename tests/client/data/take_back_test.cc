@@ -154,6 +154,17 @@ TEST_F(TakeBackTest, ANoticeOfAnEarlierConfigurationChangesNothing) {
   ExpectAllReadBack();
 }
 
+TEST_F(TakeBackTest, ANoticeThatCrossesTheSealKeepsTheChunksLength) {
+  ASSERT_TRUE(file_->Flush().ok());
+  ChunkPlace reconfigured = cluster_.master().Chunk(0);
+  ASSERT_TRUE(FakeCluster::Eventually([&] { return file_->SealIdle(0).closed; }));
+  reconfigured.config.base = file_->TakeCommit().seals.at(0).stamp;
+  reconfigured.config.epoch = Epoch(reconfigured.config.epoch.value() + 100);
+  reconfigured.length = 0;
+  file_->OnReconfigured(reconfigured);
+  ExpectAllReadBack();
+}
+
 TEST(TakeBackPaceTest, WhoHasToBeTakenBackSoonAgainWaitsTwiceAsLongEachTime) {
   TakeBackPace pace;
   int64_t now = 7;
