@@ -15,6 +15,7 @@ constexpr size_t kBatchChanges = 512;
 constexpr int64_t kYoungFileNanos = 50 * kNanosPerMilli;
 constexpr std::chrono::milliseconds kQueuePoll{50};
 constexpr std::chrono::milliseconds kQueueIdle{200};
+constexpr int64_t kInheritedLossNanos = 10 * kNanosPerSecond;  // for as long as nothing is queued
 constexpr size_t kMostLostInodes = 65'536;
 
 }  // namespace
@@ -74,6 +75,15 @@ Status ChangeQueue::TakeLoss(InodeId inode) {
   const bool lost = inode ? lost_.Erase(inode) : !std::exchange(lost_, {}).empty();
   if (!lost) return Status::Ok();
   return {StatusCode::kIoError, "queued changes were discarded: " + last_failure_.message()};
+}
+
+bool ChangeQueue::InheritLoss(InodeId directory, InodeId made) {
+  const MutexLock lock(mu);
+  if (lost_.Peek(directory) == nullptr || clock_->NowNanos() - discarded_ns_ > kInheritedLossNanos)
+    return false;
+  lost_.Put(made);
+  if (lost_.size() > kMostLostInodes) lost_.PopOldest();
+  return true;
 }
 
 void ChangeQueue::Fail(const Status& why) {
@@ -154,6 +164,7 @@ ChangeQueue::Discarded ChangeQueue::BeginDiscard() {
   }
   while (lost_.size() > kMostLostInodes) lost_.PopOldest();
   last_failure_ = failure_;
+  discarded_ns_ = clock_->NowNanos();
   bytes_ = 0;
   return {std::exchange(changes_, {}), overlay_.TakeAll()};
 }

@@ -58,6 +58,9 @@ class ChangeQueue {
   Status Drain() CAIRN_EXCLUDES(mu);
   // An error, once, if a change that concerned the inode was discarded. Zero stands for any inode.
   Status TakeLoss(InodeId inode) CAIRN_EXCLUDES(mu);
+  // What is made in a directory soon after it lost changes may stand for them. True if `made` has become
+  // subject to TakeLoss for that reason.
+  bool InheritLoss(InodeId directory, InodeId made) CAIRN_EXCLUDES(mu);
   // For recalls: one short wait. The result grows while the queue advances.
   uint64_t Hurry(uint64_t through) CAIRN_REQUIRES(mu);
   int64_t advanced_ns() const CAIRN_REQUIRES(mu) { return advanced_ns_; }
@@ -100,6 +103,7 @@ class ChangeQueue {
   int64_t advanced_ns_ CAIRN_GUARDED_BY(mu) = 0;
   Status failure_ CAIRN_GUARDED_BY(mu);
   Status last_failure_ CAIRN_GUARDED_BY(mu);
+  int64_t discarded_ns_ CAIRN_GUARDED_BY(mu) = 0;
   uint64_t discarded_ CAIRN_GUARDED_BY(mu) = 0;
   std::vector<std::string> last_discarded_ CAIRN_GUARDED_BY(mu);
   Lru<InodeId> lost_ CAIRN_GUARDED_BY(mu);

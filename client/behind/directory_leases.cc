@@ -60,6 +60,14 @@ bool DirectoryLeases::Want(const Caller& caller, InodeId directory) {
   return Ask(caller, directory, 0);
 }
 
+bool DirectoryLeases::AskOnly(const Caller& caller, InodeId directory) {
+  {
+    const MutexLock lock(queue_.mu);
+    Withhold(directory);
+  }
+  return Ask(caller, directory, 0);
+}
+
 bool DirectoryLeases::ReserveInodes(const Caller& caller, InodeId directory) {
   uint32_t count = 0;
   {

@@ -42,6 +42,8 @@ class DirectoryLeases final : public QueuedWork {
   const Held* Use(InodeId directory) CAIRN_REQUIRES(queue_.mu);
   // A change is wanted there. Asks the master if that promises to pay, and returns whether to try Use again.
   bool Want(const Caller& caller, InodeId directory) CAIRN_EXCLUDES(queue_.mu);
+  // For a lease under which nothing is to be queued.
+  bool AskOnly(const Caller& caller, InodeId directory) CAIRN_EXCLUDES(queue_.mu);
   // Its lease comes with the queued mkdir.
   void AddNew(InodeId directory, Held held) CAIRN_REQUIRES(queue_.mu) { held_[directory] = held; }
 

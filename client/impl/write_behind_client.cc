@@ -245,14 +245,23 @@ Result<Created> WriteBehindClient::Create(const Caller& caller, InodeId parent, 
                                           CreateMode mode, OpenFlags flags) {
   if (auto made = changes_.Make(caller, parent, name, {FileType::kRegular, mode.mode, mode.exclusive, flags}))
     return *std::move(made);
-  return Synchronously({parent}, [&] { return ClientImpl::Create(caller, parent, name, mode, flags); });
+  auto created =
+      Synchronously({parent}, [&] { return ClientImpl::Create(caller, parent, name, mode, flags); });
+  if (created.ok()) queue_.InheritLoss(parent, created->entry.attr.inode);
+  return created;
 }
 
 Result<Entry> WriteBehindClient::Mkdir(const Caller& caller, InodeId parent, const std::string& name,
                                        uint32_t mode) {
   if (auto made = EntryOfMade(changes_.Make(caller, parent, name, {FileType::kDirectory, mode})))
     return *std::move(made);
-  return Synchronously({parent}, [&] { return ClientImpl::Mkdir(caller, parent, name, mode); });
+  auto made = Synchronously({parent}, [&] { return ClientImpl::Mkdir(caller, parent, name, mode); });
+  if (made.ok() && queue_.InheritLoss(parent, made->attr.inode)) {
+    // `mkdir -p` may have made a discarded directory again, so `cairn sync` must fail for it too.
+    const InodeId inode = made->attr.inode;
+    if (behind_->leases.AskOnly(caller, inode)) evictor_.Release({{inode, cache_.Lease(inode).number}});
+  }
+  return made;
 }
 
 Result<Entry> WriteBehindClient::Mknod(const Caller& caller, InodeId parent, const std::string& name,

@@ -57,6 +57,7 @@ def test_a_silent_mount_discards_its_queue_loudly_and_never_replays_it(site):
         (folder / "first").write_text("goes out with the first batch")
         time.sleep(0.1)
         (folder / "lost").write_text("mine")
+        (folder / "job").mkdir()
         late = os.open(folder / "open", os.O_CREAT | os.O_WRONLY)
         site.freeze("fast")
     try:
@@ -67,6 +68,10 @@ def test_a_silent_mount_discards_its_queue_loudly_and_never_replays_it(site):
     assert "create /v/d/lost" in site.queue()["last_discarded"]
     assert "create /v/d/lost" in site.cairn("mount", "status", site.fast.parent)
     assert "discarded: create /v/d/open" in (site.directory / "log/fast").read_text()
+    (folder / "job").mkdir()
+    (folder / "done").touch()
+    assert error_of(sync, folder / "done") == "EIO"
+    assert site.attempt("sync", "cairn:/v/d/job").returncode != 0
     assert error_of(os.fsync, late) == "EIO"
     assert error_of(os.fsync, directory) == "EIO"
     assert error_of(os.close, late) == "EIO"

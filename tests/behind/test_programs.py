@@ -197,3 +197,14 @@ def test_files_that_need_more_than_their_first_quota_grant_pass_a_failover(begin
     assert site.queue()["sent"] > 100
     assert site.queue()["discarded"] == 0
     assert (site.top / "d/100").read_bytes() == bytes([100]) * 600_000
+
+
+def test_a_directory_returns_whole_from_the_trash(site):
+    site.policy("trash=1h")
+    folder = site.leased_folder("d")
+    run("cp", "-a", SOURCES / "cache", folder / "tree")
+    run("rm", "-r", folder / "tree")
+    site.cairn("sync", "/v")
+    site.cairn("undelete", "/v/d/tree")
+    site.cairn("sync", "/v")
+    run("diff", "-r", SOURCES / "cache", site.top / "d/tree")

@@ -61,6 +61,8 @@ Status ApplyRmdir(Context& c, const proto::RmdirOp& op) {
   SaveDirectory(c, victim.parent);
   victim.record.set_nlink(0);
   c.Touch(&victim.record);
+  // Its mount has nothing queued in it, and an undelete must not find it marked as incomplete.
+  if (const auto lease = WriteLeaseOf(c.txn(), inode); lease && lease->session == c.session()) EndWriteLease(c, inode);
   // With what is in the trash below it, an undelete of a tree finds the directory as it was.
   if (!KeepInTrash(c, inode, victim.record, victim.parent.inode, op.name()))
     RemoveInode(c, inode, victim.record, /*deleted_by_quorum=*/false);

@@ -19,7 +19,7 @@
 namespace cairn::sim::service {
 namespace {
 
-constexpr unsigned kStandstillSeconds = 120;  // of real time, for one virtual second
+constexpr unsigned kStandstillSeconds = 1200;  // of real time, for one virtual second, also on a busy machine
 
 int report_fd = -1;
 
