@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <map>
 #include <nlohmann/json.hpp>
-#include <ranges>
+#include <span>
 
 #include "cli/admin/admin_client.h"
 #include "cli/core/flag_units.h"
@@ -286,9 +286,9 @@ class RollingRestart {
         if (Order::Part_IsValid(part)) outdated_.emplace(static_cast<Order::Part>(part), name);
       }
     }
-    if (versions.size() > 1)
-      log_.Warn(fmt::format("the servers have different versions installed: {}",
-                            fmt::join(versions | std::views::values, ", ")));
+    std::string shown;
+    for (const auto& [version, where] : versions) shown += (shown.empty() ? "" : ", ") + where;
+    if (versions.size() > 1) log_.Warn("the servers have different versions installed: " + shown);
     return Status::Ok();
   }
 

@@ -162,7 +162,9 @@ TEST_F(TakeBackTest, ANoticeThatCrossesTheSealKeepsTheChunksLength) {
   reconfigured.config.epoch = Epoch(reconfigured.config.epoch.value() + 100);
   reconfigured.length = 0;
   file_->OnReconfigured(reconfigured);
-  ExpectAllReadBack();
+  std::vector<std::byte> data(written_);
+  ASSERT_TRUE(file_->Read(0, data).ok());
+  EXPECT_TRUE(std::ranges::equal(data, Pattern(4096, 0)));
 }
 
 TEST(TakeBackPaceTest, WhoHasToBeTakenBackSoonAgainWaitsTwiceAsLongEachTime) {
