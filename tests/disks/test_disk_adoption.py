@@ -187,6 +187,7 @@ def abandon_a_synced_file(site):
     fd = os.open(site.top / "a", os.O_WRONLY | os.O_CREAT)
     os.write(fd, b"whole")
     os.fsync(fd)
+    site.freeze("mount")  # before it seals the idle chunk
     site.expect(lambda: site.chunks_on("hdd") == 3)
     site.kill("mount")
     with contextlib.suppress(OSError):

@@ -256,7 +256,8 @@ TEST_F(ChunkTest, GrantWaitsForTheHolder) {
   EXPECT_EQ(again.reply.leases(0).number(), lease_) << "the holder keeps its lease";
   EXPECT_EQ(again.reply.layout().chunks_size(), 2);
   EXPECT_EQ(CodeOf(fs_.Grant(file_, SessionId(999))), StatusCode::kSessionUnknown);
-  EXPECT_EQ(CodeOf(fs_.Grant(kRootInode, kOther)), StatusCode::kInvalidArgument);
+  EXPECT_TRUE(fs_.Grant(kRootInode, kOther).ok()) << "for write_behind";
+  EXPECT_EQ(CodeOf(fs_.Grant(kRootInode, kSession)), StatusCode::kBusy);
 }
 
 TEST_F(ChunkTest, AVanishedWritersChunksAreRecoveredThenItsLeaseEnds) {

@@ -27,7 +27,7 @@ class RandomTree {
 
   void Write(InodeId file, uint64_t length) {
     const ApplyResult granted = fs.Grant(file, kSession, Below(3), 1);
-    if (!granted.ok()) return;
+    if (granted.reply.layout().chunks().empty()) return;  // refused, or a directory
     const ChunkId chunk(granted.reply.layout().chunks(0).chunk());
     proto::InodeCommit commit;
     commit.set_inode(file.value());
