@@ -219,8 +219,10 @@ void MachineEnrolment::PlanTakeover(Plan* plan, MachineWarnings* warnings) const
   plan->machine.clear_report();
   for (const auto& [id, other] : deps_.machines.all()) {
     if (id == plan->machine.id() || !IsMemberMachine(other) || !other.roles().master()) continue;
-    const bool was_single =
-        other.first() && !other.report().votes() && deps_.removal.CheckServers(other).ok();
+    // Its report lags behind the founding of etcd.
+    const bool was_single = other.first() && !other.report().votes() &&
+                            deps_.machines.founding().token().empty() &&
+                            deps_.removal.CheckServers(other).ok();
     if (was_single || !MachineClash(plan->machine, other).empty()) {
       plan->replaced.insert(id);
     } else {

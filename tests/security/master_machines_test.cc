@@ -209,6 +209,14 @@ TEST_F(MasterMachines, AdoptionReplacesOnlyTheSingleMastersMachine) {
   EXPECT_EQ(StateOf("m2"), Record::MEMBER);
 }
 
+TEST_F(MasterMachines, AdoptionKeepsTheFirstMachineThatHasNotReportedItsVoteYet) {
+  ASSERT_TRUE(Join("m2").ok() && Join("m3").ok());
+  ASSERT_TRUE(Ask("m1", Request::FOUND_ETCD)->has_founding());
+  RunSingleMaster("n1");
+  ASSERT_TRUE(Init("n1").ok());
+  EXPECT_EQ(StateOf("m1"), Record::MEMBER);
+}
+
 TEST_F(MasterMachines, AfterAdoptionDeadMastersFoundNothingAndCanBeRemoved) {
   Replicate(3);
   EXPECT_FALSE(Init("m1+").ok());
