@@ -20,22 +20,10 @@
 #include <random>
 #include <sstream>
 
+#include "common/net/unique_fd.h"
+
 namespace cairn::cli {
 namespace {
-
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) close(fd_);
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  int get() const { return fd_; }
-
- private:
-  int fd_;
-};
 
 pid_t ReadPid(const std::string& pid_file) {
   std::ifstream file(pid_file);
@@ -54,20 +42,20 @@ bool IsZombie(pid_t pid) {
 // By a pidfd, or before Linux 5.3 by its number.
 class WatchedProcess {
  public:
-  explicit WatchedProcess(pid_t pid) : pid_(pid), pidfd_(static_cast<int>(syscall(SYS_pidfd_open, pid, 0))), gone_(pidfd_.get() < 0 && errno == ESRCH) {}
+  explicit WatchedProcess(pid_t pid) : pid_(pid), pidfd_(static_cast<int>(syscall(SYS_pidfd_open, pid, 0))), gone_(pidfd_.fd() < 0 && errno == ESRCH) {}
 
   bool gone() const { return gone_; }
 
   int Signal(int signal) const {
-    if (pidfd_.get() < 0) return kill(pid_, signal);
-    return static_cast<int>(syscall(SYS_pidfd_send_signal, pidfd_.get(), signal, nullptr, 0));
+    if (pidfd_.fd() < 0) return kill(pid_, signal);
+    return static_cast<int>(syscall(SYS_pidfd_send_signal, pidfd_.fd(), signal, nullptr, 0));
   }
 
   // False if a thread of it is left after this time.
   bool AwaitEnd(int timeout_ms) const {
     constexpr int kStepMs = 10;
-    pollfd ended{.fd = pidfd_.get(), .events = POLLIN, .revents = 0};
-    if (pidfd_.get() >= 0) return poll(&ended, 1, timeout_ms) != 0;
+    pollfd ended{.fd = pidfd_.fd(), .events = POLLIN, .revents = 0};
+    if (pidfd_.fd() >= 0) return poll(&ended, 1, timeout_ms) != 0;
     for (int waited_ms = 0; !HasEnded(); waited_ms += kStepMs) {
       if (waited_ms >= timeout_ms) return false;
       poll(nullptr, 0, kStepMs);
@@ -84,7 +72,7 @@ class WatchedProcess {
   }
 
   const pid_t pid_;
-  const Descriptor pidfd_;
+  const UniqueFd pidfd_;
   const bool gone_;
 };
 
@@ -174,20 +162,20 @@ Result<pid_t> Spawn(const std::vector<std::string>& arguments, const std::string
                     const std::vector<std::string>& environment) {
   const std::vector<char*> argv = NullTerminated(arguments);
   const std::vector<char*> envp = NullTerminated(environment);
-  const Descriptor output(open(error_file.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
-  if (output.get() < 0) return ErrnoStatus(errno, "open " + error_file);
+  const UniqueFd output(open(error_file.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+  if (output.fd() < 0) return ErrnoStatus(errno, "open " + error_file);
   int report[2];
   if (pipe2(report, O_CLOEXEC) != 0) return ErrnoStatus(errno, "pipe");
-  const Descriptor reader(report[0]);
+  const UniqueFd reader(report[0]);
   pid_t pid = 0;
   {
-    const Descriptor writer(report[1]);
+    const UniqueFd writer(report[1]);
     pid = fork();
-    if (pid == 0) ExecChild(argv.data(), environment.empty() ? environ : envp.data(), output.get(), writer.get());
+    if (pid == 0) ExecChild(argv.data(), environment.empty() ? environ : envp.data(), output.fd(), writer.fd());
   }
   if (pid < 0) return ErrnoStatus(errno, "fork");
   int error = 0;
-  if (read(reader.get(), &error, sizeof error) == sizeof error) {
+  if (read(reader.fd(), &error, sizeof error) == sizeof error) {
     waitpid(pid, nullptr, 0);
     return ErrnoStatus(error, "start " + arguments[0]);
   }
@@ -247,14 +235,14 @@ std::string TailOf(const std::string& path, int lines) {
 }
 
 bool PortIsFree(int port) {
-  const Descriptor socket_fd(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const UniqueFd socket_fd(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const int on = 1;
-  setsockopt(socket_fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  setsockopt(socket_fd.fd(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_port = htons(static_cast<uint16_t>(port));
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  return bind(socket_fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
+  return bind(socket_fd.fd(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
 }
 
 Result<int> ChooseFreePort(const std::vector<int>& taken) {

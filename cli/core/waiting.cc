@@ -23,9 +23,8 @@ bool WaitUntil(int64_t timeout_ms, const std::function<bool()>& done, int64_t in
   return true;
 }
 
-Result<std::string> RunForOutput(const std::vector<std::string>& arguments, const std::string& output_file,
-                                 const std::vector<std::string>& environment) {
-  CAIRN_ASSIGN_OR_RETURN(const pid_t pid, Spawn(arguments, output_file, environment));
+Result<std::string> RunForOutput(const std::vector<std::string>& arguments, const std::string& output_file) {
+  CAIRN_ASSIGN_OR_RETURN(const pid_t pid, Spawn(arguments, output_file));
   int status = 0;
   while (waitpid(pid, &status, 0) < 0) {
     if (errno != EINTR) return ErrnoStatus(errno, "wait for " + arguments[0]);

@@ -16,7 +16,6 @@ namespace cairn::cli {
 bool WaitUntil(int64_t timeout_ms, const std::function<bool()>& done, int64_t interval_ms = 20);
 
 // Runs a program as Spawn does, and returns its output when it has ended. An error quotes the last line.
-Result<std::string> RunForOutput(const std::vector<std::string>& arguments, const std::string& output_file,
-                                 const std::vector<std::string>& environment = {});
+Result<std::string> RunForOutput(const std::vector<std::string>& arguments, const std::string& output_file);
 
 }  // namespace cairn::cli
