@@ -46,16 +46,23 @@ Status ApplyConsole(const std::string& wanted, LocalLayout& layout) {
 }
 
 // Where the console is, or what to do to have it.
-void TellConsole(Context& context, const LocalLayout& layout, const LocalPart& master, bool changed) {
-  const auto saved = ReadSmallFile(layout.ConsoleUrlFile(master.name));
-  const std::string url = saved.ok() ? saved->substr(0, saved->find('\n')) : "";
-  const bool as_wanted = !url.empty() == layout.console && (url.empty() || master.console.empty() || url == "http://" + master.console + "/");
-  if (changed && !as_wanted) {
-    *context.out << "The console changes when the master starts the next time: cairn down --only " << master.name << "; cairn up" << std::endl;
-  } else if (!url.empty()) {
-    *context.out << fmt::format("Console: {} (changes ask for the token in {})", url, EscapeLine(layout.AdminTokenFile())) << std::endl;
-    if (layout.secure) *context.out << "To see names there, log in with that token or a code from `cairn console login`." << std::endl;
+void TellConsoles(Context& context, LocalCluster& cluster, bool changed) {
+  const LocalLayout& layout = cluster.layout();
+  std::vector<std::string> urls;
+  for (const LocalPart* master : cluster.Select(PartKind::kMaster, "")) {
+    if (cluster.Running(*master) == 0) continue;
+    const auto saved = ReadSmallFile(layout.ConsoleUrlFile(master->name));
+    const std::string url = saved.ok() ? saved->substr(0, saved->find('\n')) : "";
+    const bool as_wanted = !url.empty() == layout.console && (url.empty() || master->console.empty() || url == "http://" + master->console + "/");
+    if (changed && !as_wanted) {
+      *context.out << "The console changes when the master starts the next time: cairn down --only " << master->name << "; cairn up" << std::endl;
+    } else if (!url.empty()) {
+      urls.push_back(url);
+    }
   }
+  if (urls.empty()) return;
+  *context.out << fmt::format("Console: {} (changes ask for the token in {})", fmt::join(urls, " or "), EscapeLine(layout.AdminTokenFile())) << std::endl;
+  if (layout.secure) *context.out << "To see names there, log in with that token or a code from `cairn console login`." << std::endl;
 }
 
 // How many masters the cluster is to have; 0 leaves them as they are.
@@ -128,9 +135,7 @@ void TellOutcome(Context& context, LocalCluster& cluster, const UpOptions& optio
                               fmt::join(layout.AddressesOf(PartKind::kMaster), ","),
                               mount != nullptr && cluster.Running(*mount) != 0 && fuse::FindMount(mount->mountpoint) ? ", mounted at " + EscapeLine(mount->mountpoint) : "")
                << std::endl;
-  for (const LocalPart* master : cluster.Select(PartKind::kMaster, "")) {
-    if (cluster.Running(*master) != 0) TellConsole(context, layout, *master, !options.console.empty());
-  }
+  TellConsoles(context, cluster, !options.console.empty());
   TellLocalGateway(context, cluster);
 }
 
