@@ -16,7 +16,7 @@ from contextlib import closing, contextmanager
 import pytest
 from harness import MIB, VolumeCluster, mount_statistic, run, wait_until
 
-FILES = 4000
+FILES = 5000
 
 
 @pytest.fixture(scope="module")
@@ -203,7 +203,7 @@ def many(cluster):
 @pytest.mark.parametrize("creates", [False, True])
 @pytest.mark.parametrize("command", ["du -a", "tar -cvf /dev/zero", "ls -l"])
 def test_a_walk_asks_for_many_files_at_once(cluster, other, many, command, creates):
-    left = list(range(3 * creates))  # each may cost some dozens of requests, however slow the walk is
+    left = list(range(3 * creates))  # each costs about 63 requests, however slow the walk is
 
     def create():
         time.sleep(0.05)

@@ -9,7 +9,7 @@ from typing import Any
 
 import fixture
 from fixture import HOME, MOUNT, content
-from harness import Cluster, enter_namespaces, find_binaries
+from harness import Cluster, enter_namespaces, find_binaries, run
 
 
 def without_new_keys(now: Any, before: Any) -> Any:
@@ -70,7 +70,7 @@ class FixtureTest(unittest.TestCase):
             (fast / f"made{number}").mkdir()
         self.assertEqual(self.cluster.json("mount", "status", fast)[0]["queue"]["sent"], 0)
         self.assertTrue((MOUNT / "made9").is_dir())
-        self.cluster.detach_mounts()
+        run("umount", fast)
 
     def test_everything_is_there_after_a_crash_and_stays_at_the_first_level(self) -> None:
         self.unpack(fixture.FIRST_BOOT)

@@ -185,10 +185,14 @@ def test_a_secured_cluster_wants_the_former_identity_revoked(build):
 
 def abandon_a_synced_file(site):
     fd = os.open(site.top / "a", os.O_WRONLY | os.O_CREAT)
-    os.write(fd, b"whole")
-    os.fsync(fd)
-    site.freeze("mount")  # before it seals the idle chunk
-    site.expect(lambda: site.chunks_on("hdd") == 3)
+
+    def reported():
+        chunks = site.chunks_on("hdd")
+        os.pwrite(fd, b"whole", 0)  # again each time, since the mount seals an idle chunk
+        os.fsync(fd)
+        return chunks == 3
+
+    site.expect(reported)
     site.kill("mount")
     with contextlib.suppress(OSError):
         os.close(fd)

@@ -19,9 +19,10 @@ def find_binaries(given: Word = BUILT) -> Path:
     return (path.parent if path.is_file() else path).resolve()
 
 
-def attempt(*command: Word) -> Result:
+def attempt(*command: Word, patience: int = 1) -> Result:
+    """`patience` multiplies the time limit, for a command that runs many others."""
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, errors="replace",
-                          timeout=time_limit_s)
+                          timeout=time_limit_s and patience * time_limit_s)
 
 
 def run(*command: Word) -> str:

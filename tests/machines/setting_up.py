@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from fleet import together
-from harness import fake_clock, wait_until
+from harness import attempt, fake_clock, wait_until
 from harness.load import Load
 
 DISK = "/srv/cairn/disk1"
@@ -34,10 +34,10 @@ def killed_at_every_step(machine, command):
     """From now on, the same happens to the sync that its timer starts."""
     machine.write("/etc/systemd/system/cairn-sync.service.d/kill.conf",
                   "[Service]\nExecStart=\nExecStart=/usr/bin/kill-at-every-step cairn machine sync\n")
-    output = machine.run(f"systemctl daemon-reload; kill-at-every-step {command}")
-    print(output)
-    assert "killed after step" in output
-    return output
+    result = attempt(*machine.command(f"systemctl daemon-reload; kill-at-every-step {command}"), patience=3)
+    print(result.stdout)
+    assert result.returncode == 0 and "killed after step" in result.stdout, result.stderr
+    return result.stdout
 
 
 def ask(machine, command):

@@ -84,19 +84,21 @@ def test_only_what_changed_restarts_and_a_wrong_file_restarts_nothing(story):
 
 
 def test_it_stops_when_a_restarted_server_stays_down(story):
-    m1, m2, m3, c1 = story.machines
+    m1, *others, c1 = story.machines
+    leader = ask(m1, "master list")["leader"]
+    first, second = sorted(others, key=lambda each: each.name == leader)  # the leader's machine goes last
     drop_in = "/etc/systemd/system/cairn-chunkserver.service.d/broken.conf"
-    m2.write(drop_in, "[Service]\nExecStartPre=/bin/false\n")
-    m2.run("systemctl daemon-reload")
-    for server in m2, m3:
+    first.write(drop_in, "[Service]\nExecStartPre=/bin/false\n")
+    first.run("systemctl daemon-reload")
+    for server in first, second:
         server.run("touch /etc/cairn/chunkserver.conf")
-    before = each_unit(m3, "MainPID", "cairn-chunkserver")
+    before = each_unit(second, "MainPID", "cairn-chunkserver")
     result = m1.attempt(f"{RESTART} --json")
-    assert result.returncode == 1 and "stopped at m2" in result.stderr, result
+    assert result.returncode == 1 and f"stopped at {first.name}" in result.stderr, result
     assert not json.loads(result.stdout)["finished"]
     require_refusal(m1, f"{RESTART} --timeout 5s", "chunkserver cs. at .* is down")
-    require_refusal(m1, f"{RESTART} --timeout 5s --skip m2", "lack replicas")
-    assert not wait_until(lambda: each_unit(m3, "MainPID", "cairn-chunkserver") != before, 4, 1)
-    m2.run(f"rm {drop_in}; systemctl daemon-reload; systemctl restart cairn-chunkserver")
-    assert restarted(m1) == [("m3", "chunkserver")]
+    require_refusal(m1, f"{RESTART} --timeout 5s --skip {first.name}", "lack replicas")
+    assert not wait_until(lambda: each_unit(second, "MainPID", "cairn-chunkserver") != before, 4, 1)
+    first.run(f"rm {drop_in}; systemctl daemon-reload; systemctl restart cairn-chunkserver")
+    assert restarted(m1) == [(second.name, "chunkserver")]
     eventually(lambda: require_files(c1))

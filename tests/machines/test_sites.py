@@ -45,7 +45,7 @@ def test_metrics_and_a_gateway_are_one_flag_each(fleet):
     require_refusal(g1, f"{client_line} --s3", "role gateway.*--role client,gateway")
     g1.run(invite(m1, "--role gateway --volume photos") + " --metrics")
     key = ask(m1, "s3 key create app --volume photos --uid 0")
-    secret = f"{key['id']}:{key['secret_access_key']}"
+    secret = f"{key['access_key_id']}:{key['secret_access_key']}"
     signed = f"curl -fsS --aws-sigv4 aws:amz:x:s3 -u {secret} -H x-amz-content-sha256:UNSIGNED-PAYLOAD"
     m1.wait(f"{signed} -X PUT http://{g1.port.host}:9420/album")
     assert "album" in g1.run(f"{signed} http://{m1.port.host}:9420/")
