@@ -1,4 +1,9 @@
-"""CAIRN_MACHINE_IMAGE selects containers of that image instead of namespaces; CAIRN_ETCD_DIR another etcd."""
+"""The scenarios type what an administrator would, on machines that share only a bridge.
+
+Cases that take `story` build on one another. CAIRN_MACHINE_IMAGE selects containers of that image instead of
+namespaces, and `scripts/test long machines` leaves one in build/long/machine. CAIRN_ETCD_DIR selects another
+etcd. CAIRN_KILL_SET_UP=1, which ctest sets, kills and repeats the set-up of test_life.py after every step.
+"""
 
 import os
 import shutil

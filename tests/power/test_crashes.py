@@ -1,5 +1,10 @@
 """Programs lose power at random moments. The same rules judge ext4, which validates them, and Cairn.
 
+Databases must keep every confirmed transaction, and Cairn must list each file that lost closed data. With the
+periodic sync, a file closed 3.5 s earlier counts as synced; 1.5 s of that allow for a loaded machine. One
+program's sync saves the files of others, so two cuts in three run without fsync, and one of those also
+without renames and truncations.
+
 CAIRN_POWER_CUTS spreads that many cuts over all variants of Cairn. CAIRN_POWER_SEED is the first cut's seed.
 A seed fixes the programs, their steps and the time of the cut, but not how far they get.
 """

@@ -3,6 +3,11 @@
 Exit code 0 means the right bytes, as another mount reads them; with write_behind, `cairn sync` must succeed
 too. No program may fail unless its mount was silent.
 
+In three rounds of four, the mount is paused or cut off until another has taken its leases. In any round it
+may be restarted, and one server may be killed, frozen or cut off. A shell's `echo >> FILE` never checks its
+close, so it is judged only in rounds without silence. If too few programs were judged, crossed a silence or
+met a loss, the test plays up to four times the rounds, and then fails.
+
 CAIRN_ROUNDS sets the number of rounds, and CAIRN_SEED the seed of the first. A seed repeats a round's
 programs, faults and delays, but not their exact timing. CAIRN_PROGRAM fills the rounds with one program.
 """
