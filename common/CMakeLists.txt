@@ -21,7 +21,7 @@ cairn_library(cairn_json_names SOURCES json_names.cc DEPS cairn_common nlohmann_
 cairn_library(cairn_proto_text SOURCES proto_text.cc DEPS cairn_common protobuf::libprotobuf)
 
 # The administrator's token, for the master and the CLI.
-cairn_library(cairn_admin_token SOURCES admin_token.cc DEPS cairn_net OpenSSL::Crypto)
+cairn_library(cairn_admin_token SOURCES admin_token.cc DEPS cairn_common OpenSSL::Crypto)
 
 # The daemons' flags, and manual pages and completions out of command line definitions; only the programs' main files link it.
 cairn_library(cairn_command_pages SOURCES command_pages.cc daemon_flags.cc flag_values.cc DEPS cairn_common)

@@ -13,11 +13,24 @@
 #include <vector>
 
 #include "common/input_text.h"
-#include "common/net/unique_fd.h"
 #include "common/replace_file.h"
 
 namespace cairn {
 namespace {
+
+class Descriptor {
+ public:
+  explicit Descriptor(int fd) : fd_(fd) {}
+  ~Descriptor() {
+    if (fd_ >= 0) close(fd_);
+  }
+  Descriptor(const Descriptor&) = delete;
+  Descriptor& operator=(const Descriptor&) = delete;
+  int get() const { return fd_; }
+
+ private:
+  const int fd_;
+};
 
 // Made under another name and linked: whoever reads the file finds all of it, and of two that make one at the
 // same time both use the first.
@@ -47,15 +60,15 @@ bool SameSecret(const std::string& left, const std::string& right) {
 }
 
 Result<std::string> ReadAdminToken(const std::string& path) {
-  const UniqueFd file(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  if (file.fd() < 0) {
+  const Descriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (file.get() < 0) {
     if (errno == ENOENT) return Status(StatusCode::kNotFound, "there is no administrator's token at " + path);
     if (errno == EACCES)
       return Status(StatusCode::kNotPermitted, "the administrator's token " + path + " may not be read by this user");
     return ErrnoStatus(errno, "open " + path);
   }
   struct stat info {};
-  if (fstat(file.fd(), &info) != 0) return ErrnoStatus(errno, path);
+  if (fstat(file.get(), &info) != 0) return ErrnoStatus(errno, path);
   if (!S_ISREG(info.st_mode)) return Status(StatusCode::kMalformed, path + " is not a file");
   if ((info.st_mode & 077) != 0) {
     return Status(StatusCode::kNotPermitted,
@@ -63,7 +76,7 @@ Result<std::string> ReadAdminToken(const std::string& path) {
                   "so that the master makes a new one, if somebody may have read it)");
   }
   std::array<char, 4096> buffer{};
-  const ssize_t length = read(file.fd(), buffer.data(), buffer.size());
+  const ssize_t length = read(file.get(), buffer.data(), buffer.size());
   if (length < 0) return ErrnoStatus(errno, "read " + path);
   std::string token = AsciiLower(TrimPadding(DecodeText({buffer.data(), static_cast<size_t>(length)})));
   if (token.size() != kAdminTokenDigits || token.find_first_not_of("0123456789abcdef") != std::string::npos) {
