@@ -28,7 +28,8 @@ def closed_window():
 
 
 def test_a_trash_of_small_files_gives_way_while_a_server_is_away(build):
-    site = build(3, "replicas=3,write_quorum=2,trash=7d", hdd=100)
+    patient = "--master-flag=--write-timeout-ms=60s"  # a write waits no longer for the purge
+    site = build(3, "replicas=3,write_quorum=2,trash=7d", patient, hdd=100)
     source = site.scratch / "small"
     source.mkdir()
     for number in range(3500):

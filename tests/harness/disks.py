@@ -20,10 +20,11 @@ class DiskCluster(VolumeCluster):
 
     @classmethod
     @contextlib.contextmanager
-    def built(cls, folder: Path, binaries: Path, servers: int, policy: str,
+    def built(cls, folder: Path, binaries: Path, servers: int, policy: str, *options: str,
               **sizes_mib: int) -> Iterator[Self]:
         # `cairn up` needs a server, which then leaves.
-        with cls.started(folder, binaries, "--chunkservers=1", "--master-flag=--repair-grace-ms=2s") as made:
+        with cls.started(folder, binaries, "--chunkservers=1", "--master-flag=--repair-grace-ms=2s",
+                         *options) as made:
             made.cairn("down", "--only", "cs1")
             made.cairn("server", "remove", "cs1", "--force", "--reason=not needed")
             made.servers = {f"cs{number + 2}": [] for number in range(servers)}
