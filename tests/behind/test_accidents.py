@@ -133,7 +133,8 @@ def test_an_unlink_without_a_quorum_fails_itself(begin):
     (site.top / "d/kept").write_text("data")
     site.wait_sealed("d/kept")
     site.kill("cs1", "cs2")
-    wait_for("the mount to hear of it", lambda: site.json("mount", "status", site.fast.parent)[0]["servers_down"][1:])
+    wait_for("the mount to hear of it",
+             lambda: site.json("mount", "status", site.fast.parent)[0]["servers_down"][1:])
     for number in range(5):
         (site.fast / f"d/{number}").mkdir()
     assert error_of((site.fast / "d/kept").unlink) == "EIO"

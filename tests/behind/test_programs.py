@@ -7,6 +7,7 @@ import shutil
 import sqlite3
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -58,22 +59,23 @@ def test_git_and_sqlite_work_beside_a_second_mount(site, tree):
         run(*git, "-C", top / "clone", "fsck")
 
     def count(top):
-        database = sqlite3.connect(top / "db", timeout=60, isolation_level=None)
-        database.execute("create table if not exists t(x)")
-        for _ in range(30):
-            database.execute("insert into t select count(*) from t")
-        return database
+        with closing(sqlite3.connect(top / "db", timeout=60, isolation_level=None)) as database:
+            database.execute("create table if not exists t(x)")
+            for _ in range(30):
+                database.execute("insert into t select count(*) from t")
+            return [row[0] for row in database.execute("select x from t")]
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(count, (site.fast, site.top)))
-    assert [row[0] for row in count(site.top).execute("select x from t")] == list(range(90))
+    assert count(site.top) == list(range(90))
 
 
 def random_call(chance):
     def path():
         return "/".join(chance.choices("abc", k=chance.choice((1, 2, 2, 3))))
 
-    one, other, mode, size = path(), path(), chance.choice((0o700, 0o755, 0o2775)), chance.choice((0, 9, 70000))
+    one, other = path(), path()
+    mode, size = chance.choice((0o700, 0o755, 0o2775)), chance.choice((0, 9, 70000))
 
     def create(top):
         with open(top / one, "xb") as file:
@@ -122,7 +124,8 @@ def test_a_new_file_keeps_the_number_and_times_that_it_was_shown_with(site):
         shown[name] = (folder / name).stat()
     for name, before in shown.items():
         after = (site.top / "d" / name).stat()
-        assert (after.st_ino, after.st_mtime_ns, after.st_size) == (before.st_ino, before.st_mtime_ns, before.st_size)
+        assert (after.st_ino, after.st_size) == (before.st_ino, before.st_size)
+        assert after.st_mtime_ns == before.st_mtime_ns
 
 
 def test_snapshots_totals_and_the_cli_see_what_is_queued(site):
