@@ -164,7 +164,8 @@ class LinkWorkloads:
         measure("rename", lambda: [path.rename(f"{path}r") for path in paths], self.files)
         measure("untar", lambda: run("tar", "-xf", self.inputs.tar, "-C", root))
         measure("cp -a", lambda: run("cp", "-a", self.inputs.tree, root / "copy"))
-        measure("git clone", lambda: run("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, root / "clone"))
+        clone = ("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, root / "clone")
+        measure("git clone", lambda: run(*clone))
         measure("rm -rf", lambda: run("rm", "-rf", root / "files", root / "tree"), 2 * self.files)
         if not isinstance(cairn := self.system, RemoteCairn):
             return
@@ -274,5 +275,5 @@ class LinkWorkloads:
         return max(waits[half:])
 
 
-GROUPS = {name: getattr(LinkWorkloads, name)
-          for name in (*"stream direct small changes trees near commands shared names relay image".split(), *UNLIMITED)}
+LIMITED = "stream direct small changes trees near commands shared names relay image".split()
+GROUPS = {name: getattr(LinkWorkloads, name) for name in (*LIMITED, *UNLIMITED)}

@@ -315,7 +315,7 @@ class RollingRestart {
   Status RestartClients() {
     const auto serves = [&](const RestartStep& step) { return servers_.contains(step.second); };
     if (const auto first = std::ranges::find_if(outdated_, serves); first != outdated_.end()) {
-      const RestartStep step = *first;
+      const RestartStep step = outdated_.extract(first).value();
       CAIRN_RETURN_IF_ERROR(Restart(step));
       Done(step);
     }

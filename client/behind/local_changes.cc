@@ -9,6 +9,7 @@
 #include "client/session/convert.h"
 #include "common/capabilities.h"
 
+// NOLINTBEGIN(clang-diagnostic-thread-safety-precise): each class's `queue_` is the same queue
 namespace cairn::client {
 namespace {
 
@@ -351,7 +352,7 @@ LocalChanges::Decided<Status> LocalChanges::Remove(const Caller& given, InodeId 
   Decided<Status> decided = Attempt<Status>(
       given, [&](const Caller& caller, Lack& lack) CAIRN_REQUIRES(queue_.mu) -> Decided<Status> {
         const std::optional<Directory> directory = Held(parent, lack);
-        const Decided<Status> allowed = directory ? MayChange(caller, directory->attr, lack) : std::nullopt;
+        Decided<Status> allowed = directory ? MayChange(caller, directory->attr, lack) : std::nullopt;
         const std::optional<Child> present = allowed ? ChildOf(parent, name, lack) : std::nullopt;
         if (!present || (!*present && !allowed->ok())) return std::nullopt;
         if (!*present) return Status(StatusCode::kNotFound, "no entry '" + name + "'");
@@ -518,3 +519,4 @@ LocalChanges::Decided<Status> LocalChanges::SetPlainAcl(const Caller& given, Ino
 }
 
 }  // namespace cairn::client
+// NOLINTEND(clang-diagnostic-thread-safety-precise)

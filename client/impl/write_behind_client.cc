@@ -5,6 +5,7 @@
 
 #include "client/permission.h"
 
+// NOLINTBEGIN(clang-diagnostic-thread-safety-precise): each class's `queue_` is the same queue
 namespace cairn::client {
 namespace {
 
@@ -513,3 +514,4 @@ ClientStats WriteBehindClient::Stats() {
 }
 
 }  // namespace cairn::client
+// NOLINTEND(clang-diagnostic-thread-safety-precise)

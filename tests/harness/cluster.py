@@ -34,7 +34,8 @@ class Cluster:
     def running(self, *options: Word, force: bool = False) -> Iterator[None]:
         """Takes options of `cairn up`. Without `force`, the cluster must stop cleanly."""
         try:
-            self.cairn("up", *options, *(f"--mount-flag={flag}" for flag in MOUNT_FLAGS if "--mount" in options))
+            mount_flags = [f"--mount-flag={flag}" for flag in MOUNT_FLAGS if "--mount" in options]
+            self.cairn("up", *options, *mount_flags)
             yield
         except Exception:
             print(self.log_tails(), flush=True)

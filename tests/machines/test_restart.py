@@ -35,7 +35,8 @@ def test_an_upgrade_is_killed_midway_and_goes_on(story):
         for machine in story.machines:
             machine.upgrade(current)
         assert len(outdated(story)) == 8  # with the load's second mount, which fstab lacks
-        with subprocess.Popen(m2.command(f"echo $$; exec {RESTART}"), stdout=subprocess.PIPE, text=True) as run:
+        command = m2.command(f"echo $$; exec {RESTART}")
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as run:
             pid = run.stdout.readline().strip()
             first = next(line for line in run.stdout if "chunkserver" in line)
             require_refusal(m2, RESTART, "running on this machine")

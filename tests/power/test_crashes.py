@@ -73,7 +73,8 @@ def check_named(site, earlier, findings):
         paths = {site.top / each["path"].lstrip("/") for each in records}
         inodes = {path.stat().st_ino for path in paths if path.exists()}  # git's objects may have two names
         # A mount with write_behind leaves a record of the directory.
-        return [path for path in findings.losses if not {path.stat().st_ino, path.parent.stat().st_ino} & inodes]
+        return [path for path in findings.losses
+                if not {path.stat().st_ino, path.parent.stat().st_ino} & inodes]
 
     if findings.losses and not wait_until(lambda: not unnamed(), 0 if findings.faults else 20):
         for path in unnamed():
@@ -90,7 +91,8 @@ def conclude(seed, findings, scratch):
 
 @pytest.mark.parametrize("variant", CHOSEN)
 def test_cairn_keeps_the_rules_and_names_its_losses(variant, start, scratch, memory):
-    single, periodic, features, queues = (word in variant for word in ("one", "periodic", "features", "queues"))
+    single, periodic, features, queues = (word in variant
+                                          for word in ("one", "periodic", "features", "queues"))
     # Without TLS, whose handshakes would take much of each boot.
     site = start("--open", f"--policy=chunk_bytes={CHUNK_BYTES}", *["--mount-flag=-owrite_behind"] * queues,
                  masters=1 if single else 3, periodic_sync=periodic, forgetful="forgetful" in variant)

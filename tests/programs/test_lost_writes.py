@@ -53,7 +53,8 @@ class Site(VolumeCluster):
         self.writer.parent.mkdir()
         run("setpriv", f"--regid={WRITER_GROUP}", "--keep-groups", self.binaries / "cairn-mount",
             self.masters(), self.writer.parent, "--log-file", self.directory / "log/writer.log",
-            "--pid-file", self.directory / "run/writer.pid", "-o", "allow_other,dirty_limit=16M" + ",write_behind" * queues)
+            "--pid-file", self.directory / "run/writer.pid",
+            "-o", "allow_other,dirty_limit=16M" + ",write_behind" * queues)
 
     @contextlib.contextmanager
     def dropping(self, table: str, *matches: str) -> Iterator[None]:

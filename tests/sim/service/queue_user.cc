@@ -180,7 +180,7 @@ void QueueUser::LookAt(const App& app, Burst& burst) {
 
 Status QueueUser::Report(const App& app, Burst& burst) {
   ++burst.reports;
-  const Status status = app.client.ReportRollbacks(app.caller, burst.calls[0].after[""].inode);
+  Status status = app.client.ReportRollbacks(app.caller, burst.calls[0].after[""].inode);
   if (status.ok()) --burst.reports;
   if (status.code() != StatusCode::kIoError) return status;
   site_.world.Mark("a sync reported a revoked queue");
