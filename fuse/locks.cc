@@ -63,10 +63,14 @@ void Start(fuse_req_t req, fuse_ino_t ino, const client::LockRequest& request) {
   FileSystem& fs = FileSystemOf(req);
   const InodeId inode = fs.ToInode(ino);
   const bool acquires = request.kind != client::LockKind::kUnlock;
-  const uint64_t ticket = fs.client().BeginLock(request, [req, inode, acquires, &fs](const Status& status) {
-    if (status.ok() && acquires) return ReplyGranted(req, inode);
-    fs.ReplyStatus(req, "lock", inode, status);
-  });
+  uint64_t ticket = 0;
+  {
+    const RequestScope scope(req, "SetLock");  // with write_behind, it waits for the queue
+    ticket = fs.client().BeginLock(request, [req, inode, acquires, &fs](const Status& status) {
+      if (status.ok() && acquires) return ReplyGranted(req, inode);
+      fs.ReplyStatus(req, "lock", inode, status);
+    });
+  }
   fuse_req_interrupt_func(req, OnInterrupt, reinterpret_cast<void*>(ticket));
   // `req` may be gone once it runs.
   fs.shared_mappings().Before(inode, ino, fuse_req_ctx(req)->pid,

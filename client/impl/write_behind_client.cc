@@ -474,7 +474,10 @@ Status WriteBehindClient::SyncEverything() {
 uint64_t WriteBehindClient::BeginLock(const LockRequest& request, LockDone done) {
   LockRequest asked = request;
   // Without a handle the request fails. An unlock must not, or the lock would stay.
-  if (!queue_.Drain().ok() && request.kind != LockKind::kUnlock) asked.handle = Handle::kNone;
+  if (const Status drained = queue_.Drain(); !drained.ok() && request.kind != LockKind::kUnlock) {
+    asked.handle = Handle::kNone;
+    done = [inner = std::move(done), drained](const Status&) { inner(drained); };
+  }
   return ClientImpl::BeginLock(asked, std::move(done));
 }
 

@@ -1,6 +1,7 @@
 """What is left of a queue when its mount dies, falls silent, restarts or meets an outage."""
 
 import contextlib
+import fcntl
 import os
 import random
 import threading
@@ -140,3 +141,13 @@ def test_an_unlink_without_a_quorum_fails_itself(begin):
     assert error_of((site.fast / "d/kept").unlink) == "EIO"
     assert site.queue()["discarded"] == 0
     assert "kept" in os.listdir(site.fast / "d")
+
+
+def test_a_lock_that_waits_for_the_queue_times_out_like_any_call(site):
+    site.mount_fast("second", "write_behind,request_timeout_ms=1s")
+    folder = site.leased_folder("d")
+    with open(folder / "lock", "w") as file:
+        os.fsync(file)
+        with site.paused("cs1", "cs2"):
+            (folder / "queued").write_text("needs a quorum")
+            assert error_of(lambda: fcntl.flock(file, fcntl.LOCK_EX)) == "EIO"
