@@ -13,6 +13,7 @@
 #include <span>
 
 #include "cli/admin/admin_client.h"
+#include "cli/admin/security_text.h"
 #include "cli/core/flag_units.h"
 #include "cli/core/json_text.h"
 #include "cli/core/waiting.h"
