@@ -311,6 +311,15 @@ TEST_F(NamespaceTest, PreviewTellsTheOutcomeAndChangesNothing) {
   ASSERT_EQ(creation.effects.leases_granted.size(), 1u);
   EXPECT_EQ(creation.effects.leases_granted[0].inode, InodeId(0));
   EXPECT_EQ(Dump(fs_.txn()), before);
+
+  // A queued create brings its number, of which the store knows nothing yet.
+  proto::SessionRecord session = *SessionRecordOf(fs_.txn(), kSession);
+  session.set_next_inode(900'000);
+  session.set_end_inode(900'001);
+  Save(&fs_.txn(), Family::kSessions, keys::Session(kSession), session);
+  create.set_queued(true);
+  create.set_new_inode(900'000);
+  EXPECT_THAT(fs_.Preview(create).effects.placements_needed, ElementsAre(InodeChunk{InodeId(0), 0}));
 }
 
 TEST_F(NamespaceTest, ReadDirCursorsStayValidUnderChange) {

@@ -205,9 +205,11 @@ void Prune(const proto::LogCommand& command, proto::SessionRecord session, MetaT
 }
 
 // A preview works with a number that no inode has; callers see 0 for the inode that is not made yet.
-void HidePlaceholder(Effects* effects) {
-  const auto hide = [](InodeId* inode) {
-    if (*inode == kPlaceholderInode) *inode = InodeId(0);
+// A queued command brings its own number.
+void HidePlaceholder(const proto::LogCommand& command, Effects* effects) {
+  const InodeId unmade = command.queued() ? InodeId(command.new_inode()) : kPlaceholderInode;
+  const auto hide = [unmade](InodeId* inode) {
+    if (*inode == kPlaceholderInode || *inode == unmade) *inode = InodeId(0);
   };
   for (InodeChunk& needed : effects->placements_needed) hide(&needed.inode);
   for (LeaseChange& granted : effects->leases_granted) hide(&granted.inode);
@@ -272,7 +274,7 @@ ApplyResult StateMachine::Preview(const proto::LogCommand& command, MetaTxn* txn
   txn->SetSavepoint();
   Run(command, /*preview=*/true, txn, &result);
   txn->RollbackToSavepoint();
-  HidePlaceholder(&result.effects);
+  HidePlaceholder(command, &result.effects);
   result.reply.set_number(command.request_number());
   return result;
 }
