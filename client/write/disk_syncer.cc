@@ -360,6 +360,9 @@ Status DiskSyncer::PrepareRetry(Sync& sync, const FlushRound& ended) {
   // The master does not announce moves or new replicas of closed chunks, so look them up again.
   for (const uint64_t index : elsewhere) layout_.Forget(index, index);
   Status loaded = layout_.LoadAll();
+  for (const uint64_t index : elsewhere) {
+    if (loaded.ok()) loaded = layout_.Load(index, index);  // it may lie beyond the end of the file
+  }
   const StatusCode code = loaded.code();
   if (code == StatusCode::kLeaseLost || code == StatusCode::kStaleHandle || code == StatusCode::kInterrupted)
     return loaded;

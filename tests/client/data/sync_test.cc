@@ -173,6 +173,11 @@ TEST(FileDataSync, ReplicasThatHaveMovedAreFoundThroughANewLayout) {
   file->AttachRead(1000, before);
   const Status synced = file->FlushDurable();
   EXPECT_TRUE(synced.ok()) << synced.ToString();
+
+  // A recovery can leave a chunk beyond the end of its file.
+  auto empty = cluster.NewFile();
+  empty->AttachRead(0, before);
+  EXPECT_EQ(empty->FlushDurable().ToString(), "ok");
 }
 
 TEST(FileDataSync, ARemovedServerThatIsSilentDoesNotFailIt) {
