@@ -178,10 +178,8 @@ std::vector<InodeId> CreditTable::WrittenBelow(InodeId quota) const {
   return {account->second.files.begin(), account->second.files.end()};
 }
 
-void CreditTable::WriteOff(InodeId quota) {
-  for (const InodeId file : WrittenBelow(quota)) {
-    if (!deps_.leases.Writer(file)) Erase(file);
-  }
+void CreditTable::WriteOff(InodeId file) {
+  if (!deps_.leases.Writer(file)) Erase(file);
 }
 
 Status CreditTable::Refuse(InodeId quota) {

@@ -70,8 +70,8 @@ class CreditTable {
   std::vector<InodeId> WrittenBelow(InodeId quota) const;
   // Makes the file's writer report, and go on as a reader.
   void Recall(InodeId file);
-  // Frees the credit of writers that are gone, and whose recovery is stuck.
-  void WriteOff(InodeId quota);
+  // Frees the file's credit if its writer is gone.
+  void WriteOff(InodeId file);
   // The error for what does not fit. Also records an event, unless the quota had one recently.
   Status Refuse(InodeId quota);
 

@@ -64,4 +64,11 @@ bool WriterWait::Done() {
   return false;
 }
 
+void WriterWait::WriteOff(InodeId quota) {
+  for (const auto& [file, lease] : pending_) deps_.credits.WriteOff(file);
+  for (const InodeId file : deps_.credits.WrittenBelow(quota)) {
+    if (deps_.recoveries.Running(file) == nullptr) deps_.credits.WriteOff(file);
+  }
+}
+
 }  // namespace cairn::master

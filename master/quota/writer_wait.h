@@ -46,6 +46,9 @@ class WriterWait {
   bool Done();
   // Whether Done gave up on the recovery of a file whose writer is gone.
   bool incomplete() const { return !pending_.empty(); }
+  // After Done: frees the credit of writers that are gone, except where a recovery is under way that this has
+  // not waited for.
+  void WriteOff(InodeId quota);
 
  private:
   const QuotaDeps& deps_;

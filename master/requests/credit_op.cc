@@ -37,7 +37,7 @@ Progress CreditRequestOp::AwaitWriters() {
   // Enough may have come back before the slowest writer has answered.
   if (deps_.credits.RoomIn({recalled_quota_}).bytes >= op.needed_bytes()) return Answer(0);
   if (!writers_.Done()) return Progress::kWaiting;
-  deps_.credits.WriteOff(recalled_quota_);
+  writers_.WriteOff(recalled_quota_);
   if (LoadQuota(deps_.meta, recalled_quota_).value_or(QuotaRecord()).left().bytes >= op.needed_bytes())
     return Answer(0);
   return Fail(deps_.credits.Refuse(recalled_quota_));

@@ -91,7 +91,7 @@ bool CloneFileOp::FitsQuota(Status* failure) {
     *failure = credits.Refuse(room.quota);
     return false;
   }
-  if (writers_.incomplete()) credits.WriteOff(room.quota);
+  if (writers_.incomplete()) writers_.WriteOff(room.quota);
   writers_.Add(credits.WrittenBelow(room.quota));
   deps_.scheduler.Wake(id);
   return false;
