@@ -1,5 +1,5 @@
 // The stored records of the usage ledger (docs/design/quotas.md). All are in Family::kMeta, and each value is
-// a sequence of varints (docs/reference/formats.md).
+// a sequence of varints (master/store/keys.md).
 //
 // Thread-safety: as the reader or transaction given.
 #pragma once
