@@ -266,6 +266,16 @@ Status ModelStore::Unquarantine(ChunkId chunk) {
   return Status::Ok();
 }
 
+Status ModelStore::TakeAsItIs(ChunkId chunk) {
+  StoredReplica replica = Present(chunk);
+  if (!replica.marked_corrupt) return Status::Ok();
+  std::ranges::replace_if(replica.blocks, IsDamaged, nullptr);
+  replica.marked_corrupt = false;
+  watch_.OnSalvage(chunk, replica.state.accepted);
+  Commit(chunk, replica);
+  return Status::Ok();
+}
+
 Status ModelStore::MarkCorrupt(ChunkId chunk, uint64_t) {
   if (Find(chunk) == nullptr) return NotHere();
   StoredReplica replica = Present(chunk);

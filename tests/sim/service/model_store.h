@@ -87,6 +87,7 @@ class ModelStore final : public chunkserver::ChunkStore {
   Status Erase(ChunkId chunk, Epoch epoch, bool quarantine) override;
   bool InQuarantine(ChunkId chunk) const override { return live_.contains(chunk) && Find(chunk) == nullptr; }
   Status Unquarantine(ChunkId chunk) override;
+  Status TakeAsItIs(ChunkId chunk) override;
   Status MarkCorrupt(ChunkId chunk, uint64_t offset) override;
   Status Flush() override;
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "tests/sim/service/cells.h"
+
 namespace cairn::sim::service {
 namespace {
 
@@ -154,8 +156,12 @@ Status QueueUser::MakeFile(const App& app, Burst& burst, Call& call, const std::
                         {.mode = 0644, .exclusive = true}, {.write = true}));
   const InodeId inode = file.entry.attr.inode;
   call.after[path] = {inode, 0644};
-  const std::string bytes(world.Chance(100) ? 0 : world.Between(1, kMostQueuedBytes),
-                          static_cast<char>('a' + number % 26));
+  // Numbered from the top, apart from the writes of the timeline.
+  const Cell cell{.write = UINT32_MAX - static_cast<uint32_t>(number),
+                  .writer = static_cast<uint16_t>(app.process.node)};
+  const std::vector<std::byte> cells = BytesOfWrite(cell, kMostQueuedBytes / kCellBytes + 1);
+  const std::string bytes(reinterpret_cast<const char*>(cells.data()),
+                          world.Chance(100) ? 0 : world.Between(1, kMostQueuedBytes));
   burst.files[inode] = {number, bytes};
   if (world.Chance(100)) site_.Pause(100);
   Status status = app.client.Write(file.handle, 0, std::as_bytes(std::span(bytes))).status();

@@ -40,8 +40,9 @@ void ReplicaWatch::OnChanged(ServerId server, ChunkId chunk, const StoredReplica
 }
 
 void ReplicaWatch::OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data) {
-  const std::vector<Cell> cells = CellsOf(data).value_or(std::vector<Cell>());
   if (data.empty()) return;
+  const auto whole = data.first(data.size() - data.size() % kCellBytes);
+  const std::vector<Cell> cells = CellsOf(whole).value_or(std::vector<Cell>());
   const bool unnamed = cells.empty() || cells.front().write == 0 || cells.front().writer >= ' ' << 8;  // text
   const auto may_carry = [&](const Change* copy) {
     return cells.front().write < std::min(copy->ended, copy->process->died);

@@ -25,6 +25,8 @@ class ReplicaWatch {
   // Null stands for no replica.
   void OnChanged(ServerId server, ChunkId chunk, const StoredReplica* before, const StoredReplica* after);
   void OnMutation(const replication::Mutation& mutation, std::span<const std::byte> data);
+  // The only replica at this stamp gets zeros for its bad blocks.
+  void OnSalvage(ChunkId chunk, Stamp stamp) { fingerprints_.erase({chunk, stamp}); }
   // Cells that were written before it ended may now come from another client than the one they name.
   void OnCopy(const Change* copy) { copies_.push_back(copy); }
   // Whether enough servers have ever stored some of this write.
