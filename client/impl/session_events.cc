@@ -150,6 +150,8 @@ void SessionEvents::OnLockNotice(const proto::Notice& notice) {
   if (notice.return_locks() != 0) locks_->OnReturn(InodeId(notice.return_locks()));
 }
 
+bool SessionEvents::MayHoldLocks() { return locks_->MayHoldAny(); }
+
 void SessionEvents::AddLockClaims(proto::Hello* hello) { locks_->Claims(hello); }
 
 }  // namespace cairn::client

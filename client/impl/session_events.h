@@ -50,6 +50,7 @@ class SessionEvents final : public SessionObserver {
   void OnCapabilities(const proto::Capabilities& capabilities, bool renewal) override;
   void OnAccessed(const proto::AccessedOp& accessed) override;
   void OnLockNotice(const proto::Notice& notice) override;
+  bool MayHoldLocks() override;
   void AddLockClaims(proto::Hello* hello) override;
 
  private:

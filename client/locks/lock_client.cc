@@ -546,6 +546,11 @@ void LockClient::Shutdown(const Status& status) {
   Finish(std::move(finished));
 }
 
+bool LockClient::MayHoldAny() const {
+  const std::unique_lock lock(mu_, std::try_to_lock);
+  return !lock.owns_lock() || (!stopped_ && table_.held() != 0);
+}
+
 void LockClient::Count(uint64_t* held, uint64_t* waiting) const {
   std::lock_guard lock(mu_);
   *held = table_.held();

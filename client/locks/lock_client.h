@@ -78,6 +78,8 @@ class LockClient {
   // Every request ends with `status`; nothing is begun any more.
   void Shutdown(const Status& status);
   void Count(uint64_t* held, uint64_t* waiting) const;
+  // Never blocks, so it may be called under the session's lock. True also while another thread is in here.
+  bool MayHoldAny() const;
 
   // [reader]
   void Claims(proto::Hello* hello);

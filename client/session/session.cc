@@ -30,6 +30,11 @@ bool NeededToReturnLease(const proto::Request& request) { return TraitsOf(reques
 
 bool LeaseCouldSpare(const proto::Request& request) { return TraitsOf(request).Has(RequestTraits::kSparedByLease); }
 
+bool ChangesInode(const proto::Request& request) {
+  const RequestTraits traits = TraitsOf(request);
+  return traits.session_loss == RequestTraits::SessionLoss::kInDoubt && !traits.targets.empty();
+}
+
 Status PauseForChunkservers(steady_clock::time_point until) {
   while (steady_clock::now() < until) {
     AboutToWait(Awaited::kChunkservers);
@@ -227,6 +232,10 @@ void Session::Post(proto::Request request, bool elsewhere) {
   }
 }
 
+bool Session::OutlastsInterruption(const Pending& call) const {
+  return call.written && ChangesInode(call.message->request()) && !TermIsOver() && observer_->MayHoldLocks();
+}
+
 Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                                     SteadyTime deadline) {
   WaitLimit limit(deadline);
@@ -234,7 +243,7 @@ Result<proto::Reply> Session::Await(std::unique_lock<std::mutex>& lock, const st
     const auto now = steady_clock::now();
     call->done_cv.wait_until(lock, now < deadline ? std::min(deadline, now + kPoll) : now + kPoll);
     if (call->done || call->applying) continue;
-    const bool interrupted = ThreadInterrupted();
+    const bool interrupted = ThreadInterrupted() && !OutlastsInterruption(*call);
     CancelBlockedWrite();
     if (LeaseCouldSpare(call->message->request()) && OnlyBriefTermIsOver()) limit.Skip();
     limit.NoteProgress(recall_advanced_);

@@ -109,6 +109,8 @@ class SessionObserver {
   // File locks: decided, lost, or to be given back; and what to claim when the session is resumed.
   virtual void OnLockNotice(const proto::Notice&) {}
   virtual void AddLockClaims(proto::Hello*) {}
+  // Called under the session's lock, repeatedly. May err towards true.
+  virtual bool MayHoldLocks() { return false; }
 };
 
 struct CallOptions {
@@ -249,6 +251,8 @@ class Session {
   // For the reader, without mu_, when another stream could do nothing for a goodbye.
   bool StopIfLeaving();
   std::string OutageSuffixLocked() const;
+  // A change that took effect after its caller's locks had gone could undo the work of their next holder.
+  bool OutlastsInterruption(const Pending& call) const;
   Result<proto::Reply> Await(std::unique_lock<std::mutex>& lock, const std::shared_ptr<Pending>& call,
                              SteadyTime deadline);
   // Writes what is queued, unless another thread is doing so. Called with the lock held; releases it while

@@ -1,14 +1,17 @@
 """SQLite with a rollback journal on three mounts, while its programs and their mounts are killed."""
 
+import fcntl
 import itertools
 import multiprocessing
 import os
 import random
 import signal
 import sqlite3
+import subprocess
 import time
 from contextlib import closing
 
+import pytest
 from harness import VolumeCluster, run, wait_until
 
 KILLS = 120 if os.environ.get("CAIRN_UNSAMPLED") else 18
@@ -89,3 +92,22 @@ def test_no_confirmed_transaction_is_lost_and_none_is_half_done(namespaces, bina
             booked = dict(database.execute("select teller, count(*) from ledger group by teller"))
         for teller in ended + working:
             assert booked.get(teller.process.pid, 0) - teller.confirmed.value in (0, 1)
+
+
+@pytest.mark.parametrize("change", ["rm journal", "mv journal old"])
+def test_a_killed_programs_change_comes_before_the_next_holder_of_its_lock(change, namespaces, binaries,
+                                                                           tmp_path):
+    with VolumeCluster.started(tmp_path, binaries, "--master-flag=--session-lease-ms=3000") as cluster:
+        top, other = cluster.top, cluster.mount("other") / "v"
+        for name in ("lock", "journal"):
+            (top / name).touch()
+        silent = cluster.json("mount", "status", other)[0]["pid"]
+        with open(top / "lock") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            assert (other / "journal").exists() and (top / "journal").exists()
+            with cluster.paused(silent):  # the change waits for the end of its lease on the directory
+                program = subprocess.Popen(change.split(), cwd=top)
+                assert wait_until(lambda: cluster.json("mount", "status", top)[0]["waiting"])
+                program.kill()
+                program.wait()
+                assert not (top / "journal").exists()
