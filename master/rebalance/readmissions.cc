@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "master/rebalance/move_group.h"
 #include "master/rebalance/rebalance_scope.h"
 #include "master/repair/copy_verdict.h"
 #include "master/repair/replica_audit.h"
@@ -11,12 +12,14 @@
 #include "master/runtime/timers.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cold.h"
+#include "master/state/records.h"
 
 namespace cairn::master {
 namespace {
 
 constexpr size_t kMostWaitingReadmissions = 20'000;
 constexpr size_t kMostFamilySources = 100'000;
+constexpr int64_t kLeftoversNanos = 600 * kNanosPerSecond;  // from a master's start until all have reported
 
 // Whether the chunk is placed no worse with its copy on `in` than on `out`.
 bool IsPlacedAsWell(const PlacementServer& in, ServerId out, const ChunkFacts& chunk,
@@ -53,6 +56,11 @@ bool Readmissions::Offer(ServerId server, const replication::ReplicaInfo& copy) 
 }
 
 void Readmissions::Tick() {
+  if (!leftovers_until_ns_) {
+    const auto run = Load<proto::RebalanceRecord>(deps_.meta, Family::kMeta, keys::kRebalance);
+    const bool moving = (run && run->state() == "running") || !FamilyMoves(deps_.meta).empty();
+    leftovers_until_ns_ = deps_.time.now() + (moving ? kLeftoversNanos : 0);
+  }
   ledger_.Expire(deps_.servers);
   if (running_ == 0 && ledger_.all_reported()) awaits_reports_ = false;
   StartSome();
@@ -120,6 +128,7 @@ Readmissions::Outcome Readmissions::TryToStart(const Offered& offered) {
   const CopyAge age = AgeOfCopy(offered.copy, *record, deps_.options.rules);
   if (age != CopyAge::kSame && age != CopyAge::kLikelySame) return Outcome::kDeclined;
   const ChunkFacts facts = deps_.repair.FactsOf(chunk, *record);
+  if (facts.family != 0 && deps_.time.now() < *leftovers_until_ns_) return Outcome::kDeclined;
   const ServerId out = MemberToReplace(offered, *record, facts);
   if (!out) return Outcome::kDeclined;
   // Its own usage includes all that it has brought, so it loses copies only while it would be the fullest.

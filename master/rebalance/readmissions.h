@@ -55,6 +55,9 @@ class Readmissions {
   bool armed_ = false;
   bool awaits_reports_ = false;
   int64_t next_wait_ns_ = 0;
+  // What the last master's moves left behind looks like the copies of a server that has returned. Some
+  // versions of a family may be erased already, and taking the others back would store their blocks twice.
+  std::optional<int64_t> leftovers_until_ns_;
   MoveLedger ledger_;
   std::map<uint64_t, ServerId> family_sources_;  // bounded
 };
