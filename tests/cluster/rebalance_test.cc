@@ -170,8 +170,11 @@ TEST(Rebalance, GoesOnWithoutTheCommandThatStartedItAndWithoutAServerThatDies) {
       << cluster->Cairn({"status"}).out;
   EXPECT_EQ(cluster->Cairn({"rebalance", "set-rate", "64MiB"}).exit_code, 0);
   EXPECT_TRUE(WaitUntil([&] { return state().value("yielding", "") == "it waits for cs2 (down)"; }, 180'000, 300)) << state().dump(1);
-  const RunResult removed = cluster->Cairn({"server", "remove", "cs2"});
-  EXPECT_EQ(removed.exit_code, 0) << removed.Both();
+  // A chunk whose move the death caught is counted and repaired only when that move has timed out.
+  RunResult removed;
+  ASSERT_TRUE(WaitUntil([&] { return (removed = cluster->Cairn({"server", "remove", "cs2"})).exit_code == 0; },
+                        60'000, 500))
+      << removed.Both();
   EXPECT_TRUE(WaitUntil([&] { return state().value("state", "") == "idle"; }, 180'000, 300)) << state().dump(1);
   const std::string second = cluster->AddMount();
   for (int i = 0; i < files; ++i) ASSERT_EQ(ReadFile(second + "/" + Name(i)), Content(i)) << i;
