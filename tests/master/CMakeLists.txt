@@ -18,7 +18,7 @@ cairn_test(master_fuzz_test
   SOURCES core_fuzz_test.cc
   DEPS cairn_master_fakes cairn_master_core)
 cairn_test(master_courtesy_test
-  SOURCES compare_requests_test.cc courtesy_test.cc feed_model_test.cc feed_requests_test.cc large_cluster_test.cc queues_test.cc request_traits_test.cc transaction_test.cc volumes_test.cc
+  SOURCES compare_requests_test.cc courtesy_test.cc credit_test.cc feed_model_test.cc feed_requests_test.cc large_cluster_test.cc queues_test.cc request_traits_test.cc transaction_test.cc volumes_test.cc
   DEPS cairn_master_fakes cairn_master_core)
 cairn_test(master_jobs_test SOURCES jobs_model_test.cc jobs_test.cc repair_order_test.cc DEPS cairn_jobs_model)
 cairn_test(master_balance_test SOURCES balance_model_test.cc capacity_history_test.cc space_test.cc DEPS cairn_master_fakes cairn_master_core)

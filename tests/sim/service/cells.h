@@ -15,6 +15,8 @@
 namespace cairn::sim::service {
 
 inline constexpr uint64_t kCellBytes = 2048;
+// The files of QueueUser have such numbers, apart from the timeline's, and end anywhere in a cell.
+inline constexpr uint32_t kFirstQueuedWrite = 0xFFFF0000;
 
 struct Cell {
   bool operator==(const Cell&) const = default;

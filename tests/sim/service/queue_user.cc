@@ -156,8 +156,7 @@ Status QueueUser::MakeFile(const App& app, Burst& burst, Call& call, const std::
                         {.mode = 0644, .exclusive = true}, {.write = true}));
   const InodeId inode = file.entry.attr.inode;
   call.after[path] = {inode, 0644};
-  // Numbered from the top, apart from the writes of the timeline.
-  const Cell cell{.write = UINT32_MAX - static_cast<uint32_t>(number),
+  const Cell cell{.write = kFirstQueuedWrite + static_cast<uint32_t>(number),
                   .writer = static_cast<uint16_t>(app.process.node)};
   const std::vector<std::byte> cells = BytesOfWrite(cell, kMostQueuedBytes / kCellBytes + 1);
   const std::string bytes(reinterpret_cast<const char*>(cells.data()),
