@@ -1,7 +1,9 @@
 #include "common/mount_guard.h"
 
+#include <fcntl.h>
 #include <mntent.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -10,7 +12,6 @@
 #include <climits>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <span>
 #include <thread>
 
@@ -76,10 +77,13 @@ std::string MountRecordPath(const std::string& records, const std::string& direc
                      Crc32c(std::as_bytes(std::span(path.native()))));
 }
 
+// Root reads it too, and the daemon's user could plant a link or a pipe there.
 Path RecordedMount(const std::string& record) {
-  std::ifstream file(record);
+  const int file = open(record.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+  if (file < 0) return {};
   std::string point(PATH_MAX, '\0');
-  file.read(point.data(), std::ssize(point));
+  if (pread(file, point.data(), point.size(), 0) < 0) point.clear();
+  close(file);
   return point.substr(0, point.find('\0'));
 }
 

@@ -70,6 +70,7 @@ std::string PlanText(const proto::RebalancePlan& plan) {
   }
   text += "\n";
   if (!plan.limited_by().empty()) text += "It gets no closer: " + plan.limited_by() + "\n";
+  if (plan.limited_by().empty() && plan.moves() == 0) text += "All are within the threshold of the mean; a lower --threshold asks for more.\n";
   return text;
 }
 

@@ -13,6 +13,7 @@
 #include "cli/core/policy_text.h"
 #include "client/cold_policy.h"
 #include "common/escape.h"
+#include "common/features.h"
 #include "common/json_names.h"
 #include "common/proto_text.h"
 
@@ -254,6 +255,8 @@ std::string StatusText(const proto::StatusResponse& status) {
     if (metadata.quarantined_replicas() != 0) text += fmt::format("; {} replicas in quarantine", metadata.quarantined_replicas());
     text += "\n";
     if (metadata.has_copies()) text += CopiesLine(metadata.copies());
+    if (metadata.feature_level() < kCopiesFeatureLevel && metadata.max_feature_level() >= kCopiesFeatureLevel)
+      text += "          no copies on the data disks until `cairn feature-level raise`\n";
   }
   if (!status.security().empty()) text += SecurityModeLine(status.security());
   const uint64_t silent = status.courtesy_sessions();

@@ -275,8 +275,7 @@ void MachineChecks::OfDisks() {
     if (struct stat found{}; stat(path.c_str(), &found) == 0) devices.emplace(found.st_dev, path);
   }
   for (const std::string& path : plan_.disks) {
-    // Only by fstab: the daemon's records lie where the user cairn can plant links.
-    Note(MountGuard{.records = "/dev/null"}.Check(path));
+    Note(MountGuard{.records = kMountRecordsDirectory}.Check(path));
     for (const std::string& other :
          {plan_.mount_point, plan_.backup_directory, std::string(kMasterDirectory)}) {
       if (!other.empty() && (PathIsWithin(other, path) || PathIsWithin(path, other)))
@@ -303,7 +302,7 @@ void MachineChecks::OfDiskOwners(const std::string& cluster) {
       Refuse(
           fmt::format("the disk {} belongs to another cluster, {}, and may hold the only copy of some data; "
                       "leave it out, or return to that cluster with the line that `cairn machine invite "
-                      "--replace NAME` prints there",
+                      "--replace NAME` prints there; if all its masters are lost, run `cairn machine recover`",
                       path, disk->cluster));
   }
 }

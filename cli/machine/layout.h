@@ -17,6 +17,7 @@ inline constexpr char kGatewayConf[] = "s3.conf";
 inline constexpr char kClientConf[] = "cairn.conf";
 inline constexpr char kFstabFile[] = "/etc/fstab";
 inline constexpr char kServerDirectory[] = "/var/lib/cairn";
+inline constexpr char kMountRecordsDirectory[] = "/var/lib/cairn-mounts";  // as in the units
 inline constexpr char kMasterDirectory[] = "/var/lib/cairn/master";
 inline constexpr char kDefaultBackupDirectory[] = "/var/backups/cairn";
 inline constexpr char kLocalUnitDirectory[] = "/etc/systemd/system";

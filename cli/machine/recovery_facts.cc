@@ -233,7 +233,7 @@ Result<std::string> ReadRecoveryKey(const MachineChanges& changes, const std::st
     return Status(StatusCode::kNotFound,
                   file.empty()
                       ? "this machine has no cluster key; give the saved one with --cluster-key FILE. If "
-                        "every copy is lost, see docs/reference/recovery.md"
+                        "the key is lost, see Recovery in the manual's reference"
                       : "--cluster-key: " + file + " does not exist");
   }
   const std::string key = AsciiLower(TrimPadding(DecodeText(**text)));

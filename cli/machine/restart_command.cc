@@ -257,7 +257,7 @@ class RollingRestart {
       if (silent.empty() || (RestartNowMs() > until_ms && view_.restart_answers().empty()))
         return std::string();
       return fmt::format(
-          "no answer yet from {}{}; that takes a minute, and --skip leaves out one that is off",
+          "no answer yet from {}{}; that takes up to three minutes, and --skip leaves out one that is off",
           fmt::join(std::span(silent).first(std::min<size_t>(silent.size(), 3)), ", "),
           silent.size() > 3 ? " and others" : "");
     });
@@ -275,7 +275,9 @@ class RollingRestart {
       const std::string why =
           name + " does not answer: it is off, has an older release, or runs no cairn-sync timer";
       if (servers_.contains(name))
-        return {StatusCode::kFailedPrecondition, why + "; correct that, or give --skip"};
+        return {StatusCode::kFailedPrecondition,
+                fmt::format("{}; correct that, or give --skip. Without an answer: {}", why,
+                            fmt::join(silent, ", "))};
       log_.Warn(why + "; it is left out");
     }
     std::map<std::string, std::string> versions;

@@ -147,7 +147,8 @@ class RecoveryPlanner {
     }
     Refuse(
         facts_.sources.empty()
-            ? "there is no metadata here; name the data disks with --disk, or a backup with --from" +
+            ? "there is no metadata here; name all data disks of this machine with --disk, or a backup with "
+              "--from" +
                   elsewhere
             : "none of the metadata found can be used; check the cluster key, or name a backup with --from" +
                   elsewhere);

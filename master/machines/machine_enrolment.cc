@@ -226,9 +226,10 @@ void MachineEnrolment::PlanTakeover(Plan* plan, MachineWarnings* warnings) const
     if (was_single || !MachineClash(plan->machine, other).empty()) {
       plan->replaced.insert(id);
     } else {
-      warnings->Add(fmt::format(
-          "{0} is also on record as a master's machine: if it is gone, run `cairn machine remove {0}`",
-          other.name()));
+      warnings->Add(
+          fmt::format("{0} is also on record as a master's machine: if it is gone with its data disks, run "
+                      "`cairn machine remove {0}`",
+                      other.name()));
     }
   }
 }

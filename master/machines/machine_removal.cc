@@ -70,10 +70,9 @@ void MachineRemoval::AddAdvice(const proto::MachineRecord& machine, MachineWarni
                     ToString(server->id), machine.name()));
   }
   if (machine.roles().master()) {
-    warnings->Add("the system disk of " + machine.name() +
-                  " holds the cluster key: if that disk is out of use, erase it before it leaves your hands, "
-                  "or see `cairn-master "
-                  "--new-authority`");
+    warnings->Add("the system disk that " + machine.name() +
+                  " had so far holds the cluster key: if it is out of use, erase it before it leaves your "
+                  "hands, or see `cairn-master --new-authority`");
   }
 }
 

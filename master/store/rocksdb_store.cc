@@ -188,7 +188,11 @@ class RocksdbStore final : public MetaStore {
     // RocksDB first empties NAME.tmp, so it gets a name inside a directory that is new.
     const std::string target = directory.substr(0, directory.find_last_not_of('/') + 1);
     std::string staging = target + ".tmp-XXXXXX";
-    if (mkdtemp(staging.data()) == nullptr) return ErrnoStatus(errno, "back up to " + directory);
+    if (mkdtemp(staging.data()) == nullptr) {
+      const bool barred = errno == EACCES || errno == EROFS;
+      const Status failed = ErrnoStatus(errno, "back up to " + directory);
+      return barred ? Status(failed.code(), failed.message() + "; the master writes it itself, and under systemd only below /var/backups/cairn") : failed;
+    }
     const std::string copy = staging + "/meta";
     Status status = ToStatus(checkpoint->CreateCheckpoint(copy), "back up to " + directory + " from", directory_);
     // Commits since the flush are in the copy, and a power cut must not undo them here. A failing store still gets its backup.

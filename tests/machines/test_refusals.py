@@ -164,3 +164,10 @@ def test_this_clusters_disk_is_taken_only_by_a_replacement_and_kept_when_that_le
     killed_at_every_step(heir, "cairn machine leave --force")
     require_undone(heir)
     heir.run(f"grep -rq 'bytes to keep' {DISK}")
+
+
+def test_a_disk_that_was_mounted_at_its_last_use(first, shared_fleet):
+    machine = shared_fleet.server("swapped")
+    machine.run(invite(first, "--role chunkserver"))
+    machine.run(f"umount --lazy {DISK}")
+    require_refusal(machine, f"cairn machine join --disk {DISK}", f"{DISK} is not mounted")
