@@ -164,7 +164,7 @@ Progress LeaseRequestOp::GrantDirectory(InodeId inode) {
     record.set_end_inode(reserved_.second);
     deps_.pipeline.Put(Family::kSessions, keys::Session(session), record.SerializeAsString());
     // No client keeps this for a replay, and creates that were answered rely on it.
-    reserved_index_ = deps_.pipeline.log_index();
+    reserved_index_ = deps_.pipeline.NextIndex();
     deps_.pipeline.WhenDurable(reserved_index_, deps_.scheduler.Waker(id));
   }
   if (deps_.pipeline.durable_index() < reserved_index_) return Progress::kWaiting;

@@ -71,6 +71,22 @@ TEST_F(LogTailTest, AWriteLeaseThatComesBackHasAnUnknownCredit) {
   EXPECT_TRUE(h_.core().parts().credits.Uncertain({kRootInode}));
 }
 
+TEST_F(LogTailTest, ReservedInodeNumbersAreDurableBeforeTheyAreToldThoughNothingElseIsUnsynced) {
+  proto::Request request;
+  request.mutable_lease()->set_inode(Mkdir(*a_, "d"));
+  request.mutable_lease()->set_mode(proto::LEASE_WRITE);
+  request.mutable_lease()->set_for_queue(true);
+  ASSERT_EQ(a_->Call(request).leases_size(), 1);
+  h_.publish_durable = false;
+  request.mutable_lease()->set_reserve_inodes(16);
+  const uint64_t number = a_->Send(request);
+  EXPECT_FALSE(a_->HasReply(number));
+  h_.SyncLog();
+  h_.Settle();
+  const proto::QueueTerms terms = a_->Wait(number).layout().queue();
+  EXPECT_EQ(terms.end_inode() - terms.next_inode(), 16u);
+}
+
 TEST_F(LogTailTest, AWhiteoutComesBackWithItsRename) {
   const uint64_t moved = Mkdir(*a_, "source");
   proto::Request rename;
