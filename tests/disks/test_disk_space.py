@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 from harness import MIB, run
 
+PATIENT = "--master-flag=--write-timeout-ms=60s"  # a write waits no longer for a purge of the trash
+
 
 def add_server(site, server, **sizes_mib):
     site.servers[server] = []
@@ -28,8 +30,7 @@ def closed_window():
 
 
 def test_a_trash_of_small_files_gives_way_while_a_server_is_away(build):
-    patient = "--master-flag=--write-timeout-ms=60s"  # a write waits no longer for the purge
-    site = build(3, "replicas=3,write_quorum=2,trash=7d", patient, hdd=100)
+    site = build(3, "replicas=3,write_quorum=2,trash=7d", PATIENT, hdd=100)
     source = site.scratch / "small"
     source.mkdir()
     for number in range(3500):
@@ -46,7 +47,7 @@ def test_a_trash_of_small_files_gives_way_while_a_server_is_away(build):
 
 
 def test_a_full_disk_without_writers_purges_only_what_it_lacks(build):
-    site = build(1, "replicas=1,trash=7d", hdd=200)
+    site = build(1, "replicas=1,trash=7d", PATIENT, hdd=200)
     site.store(*map(str, range(60)), size=MIB)
     site.remount()
     site.leave_free("cs2-hdd", 9 * MIB)
