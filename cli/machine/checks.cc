@@ -299,11 +299,11 @@ void MachineChecks::OfDiskOwners(const std::string& cluster) {
   for (const std::string& path : plan_.disks) {
     const auto disk = InspectDisk(path);
     if (disk.ok() && !disk->cluster.empty() && disk->cluster != cluster)
-      Refuse(
-          fmt::format("the disk {} belongs to another cluster, {}, and may hold the only copy of some data; "
-                      "leave it out, or return to that cluster with the line that `cairn machine invite "
-                      "--replace NAME` prints there; if all its masters are lost, run `cairn machine recover`",
-                      path, disk->cluster));
+      Refuse(fmt::format(
+          "the disk {} belongs to another cluster, {}, and may hold the only copy of some data; "
+          "leave it out, or return to that cluster with the line that `cairn machine invite "
+          "--replace NAME` prints there; if all its masters are lost, run `cairn machine recover`",
+          path, disk->cluster));
   }
 }
 
