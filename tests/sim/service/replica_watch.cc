@@ -43,9 +43,9 @@ void ReplicaWatch::OnMutation(const replication::Mutation& mutation, std::span<c
   if (data.empty()) return;
   const auto whole = data.first(data.size() - data.size() % kCellBytes);
   const std::vector<Cell> cells = CellsOf(whole).value_or(std::vector<Cell>());
-  const bool unnamed = cells.empty() || cells.front().write == 0 ||
-                       cells.front().writer >= ' ' << 8 ||                                        // text
-                       (whole.size() != data.size() && cells.front().write < kFirstQueuedWrite);  // a record
+  // Text and the bytes of a record can look like cells.
+  const bool unnamed = cells.empty() || cells.front().write == 0 || cells.front().writer >= ' ' << 8 ||
+                       (whole.size() != data.size() && cells.front().write < kFirstQueuedWrite);
   const auto may_carry = [&](const Change* copy) {
     return cells.front().write < std::min(copy->ended, copy->process->died);
   };
