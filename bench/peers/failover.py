@@ -133,8 +133,8 @@ def measure(cluster: Cluster, arguments: argparse.Namespace) -> None:
         rows.append(grow(cluster, rows[-1]["files"] if rows else 0, files, arguments))
         for fault in FAULTS:
             pauses = [measure_pause(cluster, fault) for _ in range(arguments.rounds)]
-            print(f"  {fault:18} longest pause {max(pauses):.2f} s, median {statistics.median(pauses):.2f} s",
-                  flush=True)
+            print(f"  {fault:18} median pause {statistics.median(pauses):.2f} s "
+                  f"({min(pauses):.2f}–{max(pauses):.2f})", flush=True)
             rows[-1]["pauses_s"][fault] = pauses
             if arguments.json:
                 arguments.json.write_text(json.dumps(rows, indent=1) + "\n")

@@ -122,9 +122,6 @@ class LinkWorkloads:
             self.remount()
             timed("open+read 4 KiB+close, cold, 1 ms", "files/s",
                   lambda: [path.read_bytes() for path in paths], self.files)
-            timed("untar, 1 ms", "s", lambda: run("tar", "-xf", self.inputs.tar, "-C", root), writes=True)
-            clone = ("git", "clone", "-q", "--no-hardlinks", self.inputs.repository, root / "clone")
-            timed("git clone, 1 ms", "s", lambda: run(*clone), writes=True)
 
     def changes(self) -> None:
         def measure(row: str, work: Callable[[], object], count: int = self.files) -> None:

@@ -1,4 +1,4 @@
-"""Medians and spread of all rounds as Markdown, JSON and an SVG chart."""
+"""Medians and spread of all rounds as Markdown and JSON."""
 
 import json
 import statistics
@@ -112,35 +112,7 @@ def markdown(rows, systems, facts, mode):
     return "\n".join(lines)
 
 
-def chart(rows, systems):
-    """One group of bars a workload, each relative to the best of its row."""
-    colours = {"local": "#9aa5b1", "mergerfs": "#c3cad2", "moosefs": "#d9a441", "glusterfs": "#7a9e5f", "cephfs": "#b5654a", "skeleton": "#9dbfe3", "other": "#9aa5b1", "other3": "#c3cad2", "cairn": "#2b6cb0", "cairn-open": "#38a3a5", "cairn3": "#6b46c1", "write_behind": "#d53f8c"}
-    table = {workload: content for workload, content in collect(rows).items()
-             if not workload.startswith(("resident", "round trip", "longest", "mount's CPU", "etcd"))}
-    names = [system for system in systems if any(row["system"] == system for row in rows)]
-    bar, gap, left, width = 9, 12, 260, 420
-    height = 50 + len(table) * (len(names) * bar + gap)
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{left + width + 110}" height="{height}" font-family="sans-serif" font-size="11">',
-           '<rect width="100%" height="100%" fill="white"/>']
-    for n, name in enumerate(names):
-        out.append(f'<rect x="{20 + n * 84}" y="12" width="10" height="10" fill="{colours[name]}"/><text x="{35 + n * 84}" y="21">{name}</text>')
-    y = 40
-    for workload, (unit, by_system) in table.items():
-        medians = medians_of(by_system)
-        good = {name: (1 / max(value, 1e-9) if unit in LESS_IS_BETTER else value) for name, value in medians.items()}
-        best = max(good.values())
-        out.append(f'<text x="{left - 8}" y="{y + len(names) * bar / 2 + 3}" text-anchor="end">{workload}</text>')
-        for name in names:
-            if name in good:
-                out.append(f'<rect x="{left}" y="{y}" width="{max(1, width * good[name] / best):.1f}" height="{bar - 1}" fill="{colours[name]}"/>'
-                           f'<text x="{left + width * good[name] / best + 4:.1f}" y="{y + bar - 1}" font-size="8">{medians[name]:,.4g} {unit}</text>')
-            y += bar
-        y += gap
-    return "\n".join(out + ["</svg>", ""])
-
-
 def write(directory, rows, systems, facts, mode):
     directory.mkdir(parents=True, exist_ok=True)
     (directory / f"{mode}.json").write_text(json.dumps({"facts": facts, "rows": rows}, indent=1) + "\n")
     (directory / f"{mode}.md").write_text(markdown(rows, systems, facts, mode))
-    (directory / f"{mode}.svg").write_text(chart(rows, systems))
