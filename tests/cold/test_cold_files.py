@@ -26,7 +26,7 @@ def test_a_policy_is_previewed_checked_applied_and_removed(start):
     assert "saved" in site.cairn("status") and "fragment 5" in site.cairn("chunk", "explain", "/v/a")
     assert 'cairn_master_cold_chunks{state="coded"} 4' in site.metrics()
     site.check()
-    site.cairn("fsck")
+    site.require_sound()
     site.policy("cold_after=1s,cold_code=3+2", "--wait")
     assert len(site.servers_of("b")) == 5
     narrowed = site.attempt("volume", "set", "v", "--servers", "cs1,cs2,cs3")
@@ -61,7 +61,7 @@ def test_only_a_change_warms_and_only_its_chunk(start):
     assert all(site.coded("dropped", "kept", "sparse"))
     site.change("copy", 0, b"apart")
     site.check()
-    site.cairn("fsck")
+    site.require_sound()
     run("find", site.top, "-type", "f", "-delete")
     site.files.clear()
     site.takes_at_most(0)
@@ -89,7 +89,7 @@ def test_snapshots_mirrors_quotas_and_s3_notice_nothing(start):
     site.change(name, 5, b"new")
     site.files[f".snapshots/before/{name}"] = data
     site.check()
-    site.cairn("fsck")
+    site.require_sound()
 
 
 def test_small_chunks_and_those_that_share_extents_stay_replicas(start):

@@ -115,7 +115,7 @@ def test_drains_rebalancing_and_maintenance_count_fragments(start):
     site.expect(lambda: min(site.used().values()) > 2 * MIB)
     site.cairn("server", "drain", "cs1", "--wait")
     site.cairn("server", "remove", "cs1")
-    site.cairn("fsck")
+    site.require_sound()
     assert all(site.coded(*"abcd"))
     site.kill("cs2")
     site.check()

@@ -23,6 +23,6 @@ def test_the_form_on_the_disks_is_adopted(start, before, after):
     site.wait_healthy()
     site.expect(lambda: int(site.json("status")["metadata"]["quarantined_replicas"]) == 0)
     site.takes_at_most(3.05)
-    site.cairn("fsck")
+    site.require_sound()
     site.wipe(site.servers_of("a")[0])
     site.check()

@@ -62,7 +62,7 @@ class FixtureTest(unittest.TestCase):
         for name, before in files.items():
             self.assertEqual((MOUNT / name).read_bytes(), before + content("more", 70_000), name)
         self.assertEqual(fixture.describe(MOUNT / "chunks/copy"), self.expected["tree"]["chunks/copy"])
-        self.cluster.cairn("fsck")
+        self.cluster.require_sound()
 
     def check_write_behind_falls_back(self) -> None:
         fast = self.cluster.mount("fast", "-owrite_behind")

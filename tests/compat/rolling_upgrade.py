@@ -130,7 +130,7 @@ class RollingUpgrade:
                 load.verify(mount)
             run("diff", "-r", self.model / "copies", mount / "copies")
             run("umount", mount)
-        self.new.cairn("fsck")
+        self.new.require_sound()
         self.new.cairn("down")
 
 

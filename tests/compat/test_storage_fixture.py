@@ -26,7 +26,7 @@ def site(namespaces: None, binaries: Path, request: pytest.FixtureRequest) -> It
         made.wait_healthy()
         yield made
         assert made.feature_level() == 9
-        made.cairn("fsck")
+        made.require_sound()
 
 
 @pytest.fixture

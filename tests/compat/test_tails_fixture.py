@@ -98,4 +98,4 @@ def test_tails_keep_their_layout_until_the_level_is_raised(cluster: S3Cluster) -
     fail_over("after")
     cluster.wait_healthy()
     cluster.cairn("master", "verify")
-    cluster.cairn("fsck")
+    cluster.require_sound()

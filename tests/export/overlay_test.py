@@ -51,7 +51,7 @@ class Overlay(MountTest):
                          "".join(self.results(self.local, options, identity)))
         self.assertTrue((self.remote / "upper/b").is_char_device())
         self.assertEqual(os.getxattr(self.remote / "upper/again", "trusted.overlay.opaque"), b"y")
-        self.cluster.cairn("fsck")
+        self.cluster.require_sound()
 
     def test_as_root_with_a_trash(self):
         self.cluster.cairn("policy", "set", f"/{self.home}", "trash=1h")

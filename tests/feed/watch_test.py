@@ -150,7 +150,7 @@ def restores_and_receives_are_told(cluster: Cluster) -> None:
         cluster.cairn("snapshot", "send", "/a", *arguments, "-o", "sent")
         cluster.cairn("snapshot", "receive", "/b", "sent")
         target.check()
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 def a_transaction_is_told_whole_or_not_at_all(cluster: Cluster) -> None:

@@ -71,6 +71,16 @@ class Cluster:
         if not wait_until(healthy):
             raise AssertionError("the cluster did not become healthy:\n" + self.cairn("status"))
 
+    def require_sound(self) -> None:
+        """`cairn fsck` finds nothing, at the latest when the copies that moves leave behind are erased."""
+        def sound() -> bool:
+            result = self.attempt("fsck", "--json")
+            kinds = {problem["kind"] for problem in json.loads(result.stdout or "{}").get("problems", [])}
+            require(result.returncode == 0 or kinds == {"surplus-replica"}, result.stdout + result.stderr)
+            return result.returncode == 0
+
+        wait_for("the surplus replicas to be erased", sound)
+
     # Parts
 
     def addresses(self, stem: str, kind: str = "address") -> dict[str, str]:

@@ -181,7 +181,7 @@ def the_feed_rebuilds_the_tree(group):
 
 def the_cluster_is_whole(group):
     group.wait_healthy()
-    group.cairn("fsck")
+    group.require_sound()
 
 
 if __name__ == "__main__":

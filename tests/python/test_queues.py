@@ -66,7 +66,7 @@ def test_trimming_frees_chunks_and_keeps_offsets(servers, cluster, log):
     assert cluster.trim(log, keep_bytes=35000) == offsets[-3]
     end = cluster.trim(log, keep_bytes=0)
     assert fill(cluster, log, 1) == [end] == offsets_of(cluster.reader(log))
-    servers.cairn("fsck")
+    servers.require_sound()
 
 
 def test_an_ordinary_file_is_neither_trimmed_nor_sealed(cluster, log):
@@ -202,7 +202,7 @@ def test_snapshots_and_streams_keep_records_and_offsets_together(servers, cluste
     assert cluster.read("/copy/log") == cluster.read(log)
     servers.cairn("snapshot", "restore", volume, "whole", "--yes")
     assert offsets_of(cluster.consumer(log, "c")) == offsets[5:]
-    servers.cairn("fsck")
+    servers.require_sound()
 
 
 def test_trimming_makes_room_under_a_full_quota(servers, cluster, volume, log):
@@ -291,7 +291,7 @@ def test_each_output_is_made_once_in_bounded_space_under_kills(servers, cluster,
         return sorted(map(int, cluster.listdir(f"{volume}/out"))) == list(range(0, committed, 16384))
 
     assert wait_until(outputs_match_the_offset, 10)
-    servers.cairn("fsck")
+    servers.require_sound()
 
 
 def test_the_feed_announces_the_size_of_a_closed_file(servers, cluster, volume):

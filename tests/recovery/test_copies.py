@@ -40,9 +40,8 @@ def shown(cluster, *servers):
 
 def await_copied(cluster, *servers):
     """Until the copies on these servers have everything that was committed before the call."""
-    cluster.cairn("touch", "/v/mark")
     index = int(cluster.json("status")["log_index"])
-    cluster.cairn("rm", "/v/mark")
+    cluster.cairn("touch", "/v")
 
     def copied(server):
         return any(copy["log_index"] > index for copy in shown(cluster, server)["copies"][:1])
@@ -100,7 +99,7 @@ def test_the_key_and_one_data_disk_bring_back_files_snapshots_and_replaced_files
     assert (cluster.top / ".snapshots/before/old").read_bytes() == before["old"]
     replaced = (cluster.top / "replaced").read_bytes()
     assert replaced == replaced[:1] * 5000
-    cluster.cairn("fsck")
+    cluster.require_sound()
     everyone = ["cs1", "cs2", "cs3"]
     assert wait_until(lambda: in_state(cluster, "current") == in_state(cluster, "earlier") == everyone)
 

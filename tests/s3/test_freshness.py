@@ -158,4 +158,4 @@ def test_parts_expire_wherever_they_are_but_only_when_idle(site, bucket):
     assert bucket.get(lookalike) == b"object"
     assert wait_until(lambda: not os.listdir(bucket.path / "team"))
     gateway.process.kill()
-    site.cairn("fsck")
+    site.require_sound()

@@ -165,7 +165,7 @@ def test_a_completion_can_be_repeated_without_undoing_a_later_put(site, bucket, 
     assert wait_until(lambda: not glob.glob(f"{bucket.path}/.cairn-s3/*/*", include_hidden=True))
     assert md5((bucket.path / "f").read_bytes()) == md5(bucket.get("f")) == md5(b"".join(parts))
     assert md5(bucket.get("f", PartNumber=2)) == md5(parts[1])
-    site.cairn("fsck")
+    site.require_sound()
     bucket.put("f", b"later")
     assert bucket.complete_multipart_upload(**whole)["ETag"] == etag
     assert bucket.get("f") == b"later"

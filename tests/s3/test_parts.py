@@ -18,7 +18,7 @@ def complete(site, bucket, whole, parts):
     bucket.complete_multipart_upload(**whole)
     assert wait_until(lambda: not glob.glob(f"{bucket.path}/**/0000?", recursive=True, include_hidden=True))
     assert hashlib.md5(bucket.get(whole["Key"])).digest() == hashlib.md5(b"".join(parts)).digest()
-    site.cairn("fsck")
+    site.require_sound()
 
 
 def test_parts_become_the_object_which_turns_cold(site, bucket):

@@ -91,7 +91,7 @@ def a_new_cluster_takes_over_again(cluster):
     for each in sites.clusters.values():
         require([one["state"] for one in each.json("mirror", "status")["mirrors"]] == ["ok"],
                 each.cairn("mirror", "status"))
-        each.cairn("fsck")
+        each.require_sound()
 
 
 if __name__ == "__main__":

@@ -144,7 +144,7 @@ def require_no_leftovers(cluster):
         return int(status["chunks_deleting"]) == 0 and replicas(cluster) == 3 * int(status["chunks"])
 
     require(wait_until(clean), "an unfinished copy stays")
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 def a_fork_starts_over_at_a_new_master(cluster):

@@ -192,7 +192,7 @@ def a_target_feeds_another_until_that_is_forgotten(cluster):
     cluster.cairn("mirror", "forget", "/c", sent["id"])
     cluster.require_refusal("no mirror", "mirror", "forget", "/c", sent["id"])
     require(cluster.json("mirror", "status", "/c") == {"mirrors": [], "read_only": ["/c"]}, "forget")
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 def verify_finds_differences(cluster):

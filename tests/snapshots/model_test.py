@@ -191,7 +191,7 @@ def snapshots_and_the_mirror_equal_the_model(cluster):
         require_equal(model.live, far.top)
     for each in (cluster, far):
         each.wait_healthy()
-        each.cairn("fsck")
+        each.require_sound()
 
 
 def removing_everything_returns_all_space(cluster):
@@ -207,7 +207,7 @@ def removing_everything_returns_all_space(cluster):
         each.cairn("snapshot", "remove", "/v", "--yes", *os.listdir(top / ".snapshots"))
         wait_until(lambda: not any(left()))
         require(not any(left()), f"seed {SEED}: inodes, chunks, deleting and replicas left: {left()}")
-        each.cairn("fsck")
+        each.require_sound()
 
 
 if __name__ == "__main__":

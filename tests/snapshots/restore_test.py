@@ -67,7 +67,7 @@ def a_restore_goes_back_and_forth(cluster):
     for name, tree in (("one", one), ("two", two), ("one", one)):
         restore(cluster, "/a", name)
         require_tree(tree, top)
-        cluster.cairn("fsck")
+        cluster.require_sound()
         write(top / "big", 1, b"in no snapshot")
     require((top / "gone/deep/f").stat().st_ino == number, "the inode number changed")
     require_tree(one, top / ".snapshots/one")
@@ -184,7 +184,7 @@ def the_master_finishes_after_a_crash(cluster):
         require(len(os.listdir(cluster.top / name)) == MANY, f"{name} is incomplete")
     partial = stream(header(b"next", b"many"), removal(2), b"".join(removal(10 + n) for n in range(300)))
     cluster.require_refusal("not its entry '0300'", "snapshot", "receive", "/c", stored(partial))
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 def a_deleted_directory_returns_with_its_policy(cluster):
@@ -216,7 +216,7 @@ def nothing_is_left_in_the_end(cluster):
         run("rm", "-r", *(cluster.top / name).iterdir())
     cluster.cairn("trash", "purge", "--all", "--yes")
     require(wait_until(lambda: [int(n) for n in totals(cluster)[:2]] == [4, 0]), str(totals(cluster)))
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 if __name__ == "__main__":

@@ -247,7 +247,7 @@ def a_send_fails_when_its_snapshot_is_removed(cluster):
 
 def fsck_finds_nothing(cluster):
     cluster.wait_healthy()
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 if __name__ == "__main__":

@@ -145,4 +145,4 @@ def test_a_stalled_transfer_does_not_hold_up_the_targets_snapshots(cluster):
     (cluster.top / "f").unlink()
     update(cluster, "--keep=1")
     assert wait_until(lambda: int(cluster.json("status")["chunks"]) == 0)
-    cluster.cairn("fsck")
+    cluster.require_sound()

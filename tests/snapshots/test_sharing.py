@@ -159,7 +159,7 @@ def test_a_restore_adopts_forks_and_exports_the_rest(cluster):
     assert changes["/v/small"] == changes["/v/large"] == "modified"
     cluster.cairn("snapshot", "remove", "/v", "one")
     cluster.wait_healthy()
-    cluster.cairn("fsck")
+    cluster.require_sound()
     assert wait_until(lambda: len(cluster.json("quarantine", "list")) == 3)
     export = ("quarantine", "export", str(cluster.json("quarantine", "list")[0]["chunk"]))
     cluster.cairn(*export, cluster.scratch / "saved")

@@ -165,7 +165,7 @@ def a_removed_snapshot_is_stale(cluster):
     require(error_of(open_by_handle, cluster.top, handle) == "ESTALE",
             "an old handle leads into a new snapshot")
     cluster.require_refusal("in a snapshot", "fsck", "/v/.snapshots/first")
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 def numbers_skip_ahead_after_a_restore_of_the_metadata(cluster):

@@ -243,7 +243,7 @@ def an_unanswered_commit_is_reported_as_unknown(cluster: Cluster) -> None:
 
 def nothing_is_left_behind(cluster: Cluster) -> None:
     require(wait_until(lambda: int(cluster.json("status")["sessions"]) == 1, 20), "a goodbye was lost")
-    cluster.cairn("fsck")
+    cluster.require_sound()
 
 
 if __name__ == "__main__":
