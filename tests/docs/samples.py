@@ -31,6 +31,7 @@ OMITTED = {
 
 VOLATILE = [
     r"cairn1-[a-z0-9]+|CAIRN[A-Z0-9]{15}|\b[0-9a-f]{12,}\b",  # tokens, keys and ids
+    r"mirror-\w{8}-\w+-\w+|^[0-9a-f]{8}(?= +ok)",
     r"(?<=:\d{4}) +(leader|follower)|(?<=:\d{5}) +(leader|follower)",  # the winners of elections
     r"\bmaster\d\b|^m\d(?=: restarted)",
     r"(?<=usable_free=)\d+",

@@ -6,9 +6,9 @@ import shutil
 
 import pytest
 from fleet import Fleet, together
-from harness import ROOT, run
+from harness import ROOT, run, tmpfs
 from recovering import await_copies, save_key
-from samples import Page
+from samples import Page, shell_at_home
 from setting_up import await_settled, invite, join_lines
 
 PAGES = {path.stem: Page(str(path.relative_to(ROOT))) for path in ROOT.glob("docs/operations/*.md")}
@@ -28,7 +28,7 @@ def fleet(namespaces, binaries, tmp_path_factory):
     if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
         pytest.skip("this needs etcd and loop devices")
     opened = SmallFleet(tmp_path_factory.mktemp("fleet"), binaries)
-    for name in ("m1", "m2", "m3", "s4"):
+    for name in ("m1", "m2", "m3", "s4", "site-b"):
         opened.server(name, disks=2 if name == "m2" else 1)
     yield opened
     opened.close()
@@ -109,6 +109,30 @@ def test_volumes_and_snapshots(fleet):
     show("s3", "cairn chown", m1)
 
 
+def test_streams_and_mirrors(fleet):
+    m1, far = fleet.named("m1 site-b")
+    show("snapshots", "cairn snapshot create /projects monday", m1)
+    show("snapshots", "cairn snapshot receive", m1)
+    far.run("cairn machine init --disk /srv/cairn/*; cairn volume create projects")
+    far.wait("cairn status | grep 'Servers: *1 of 1 up'")
+    far.run("cairn policy set /projects replicas=1,write_quorum=1")
+    token = far.run("cairn token create --role host --name site-a --volume projects").strip()
+    m1.run(f"echo {far.port.address} site-b >> /etc/hosts")
+    show("snapshots", "cairn join", m1, token=token)
+    show("snapshots", "cairn mirror status", far)
+    far.cut_power()
+    m1.run("rm -r /etc/cairn/site-b")
+
+
+def test_a_stuck_lock(fleet):
+    [m1] = fleet.named("m1")
+    m1.run("cd /mnt/cairn; mkdir jobs; touch /root/busy; "
+           "flock jobs/queue sh -c 'while [ -e /root/busy ]; do sleep 0.2; done' > /dev/null 2>&1 &")
+    m1.wait("cairn lock ls /jobs/queue | grep held")
+    show("troubleshooting", "cairn lock ls", m1)
+    m1.run("rm /root/busy")
+
+
 def test_a_server_comes_and_goes(fleet):
     m1, s4 = fleet.named("m1 s4")
     s4.run(invite(m1))
@@ -166,6 +190,20 @@ def test_recovering(fleet):
     m1.write("/root/saved-key", key)
     m1.run("chmod 600 /root/saved-key")
     show("backups", "cairn machine recover", m1)
+
+
+def test_cold_data(namespaces, binaries, tmp_path):
+    """In a local cluster, because the code needs seven servers."""
+    shell = shell_at_home(tmp_path, binaries, 'cairn() { command cairn --dir ~/cluster "$@"; }\n')
+    with tmpfs(tmp_path):
+        try:
+            run(*shell("cairn up --no-mount --chunkservers 7; cairn mkdir /archive; "
+                       "cairn policy set /archive cold_after=1s,cold_code=4+2,cold_compress=zstd; "
+                       "for n in 1 2 3; do seq 500000 | cairn cp - cairn:/archive/$n; done; "
+                       "until cairn status | grep ' in 3 coded'; do sleep 0.5; done"))
+            PAGES["policies"].show("cairn status", shell)
+        finally:
+            run(*shell("cairn down"))
 
 
 def test_no_block_was_left_out(fleet):
