@@ -95,8 +95,7 @@ struct Tally {
 };
 
 // Each process calls `prepare` with its index, waits for the others, and repeats what `prepare` returned.
-const Tally& Race(size_t processes, double seconds,
-                  const std::function<std::function<void()>(size_t)>& prepare) {
+Tally& Race(size_t processes, double seconds, const std::function<std::function<void()>(size_t)>& prepare) {
   void* const shared =
       mmap(nullptr, sizeof(Tally), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   Require(shared != MAP_FAILED, "out of memory");

@@ -6,6 +6,7 @@ set(CAIRN_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,u
 # Names in unnamed namespaces must therefore differ within a target.
 option(CMAKE_UNITY_BUILD "Compile the sources of a target in batches" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 68 CACHE STRING "Sources per batch; fewer make rebuilds faster and first builds slower")
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and a source that is scanned cannot join a batch
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 add_compile_options(-fno-semantic-interposition)  # position-independent code may still inline its own functions
@@ -18,10 +19,6 @@ target_compile_options(cairn_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wno-unused-parameter
   -Wno-missing-field-initializers -Wno-restrict -fno-omit-frame-pointer
   $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)  # it takes the sources of a batch for headers
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  # It misreads the move of a long std::string.
-  target_compile_options(cairn_flags INTERFACE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
-endif()
 target_compile_definitions(cairn_flags INTERFACE _GNU_SOURCE _FILE_OFFSET_BITS=64)
 if(CAIRN_SANITIZE)
   target_compile_options(cairn_flags INTERFACE -fsanitize=${CAIRN_SANITIZE} -fno-sanitize-recover=all)
@@ -49,7 +46,7 @@ if(CAIRN_CCACHE)
 endif()
 find_program(CAIRN_MOLD mold)
 if(CAIRN_MOLD)
-  add_link_options(-fuse-ld=mold)
+  set(CMAKE_LINKER_TYPE MOLD)
 endif()
 
 # Ninja's own default ignores memory.

@@ -41,7 +41,7 @@ set(grpc_options ${grpc_libraries})
 list(FILTER grpc_options INCLUDE REGEX "^-[DI]")
 list(FILTER grpc_libraries INCLUDE REGEX "^-[lL]")
 add_library(PkgConfig::grpcpp INTERFACE IMPORTED GLOBAL)
-target_compile_options(PkgConfig::grpcpp INTERFACE ${grpc_options})
+target_compile_options(PkgConfig::grpcpp INTERFACE ${grpc_options} -Wno-cpp)  # Debian 12's Abseil includes <ciso646>
 target_link_libraries(PkgConfig::grpcpp INTERFACE ${grpc_libraries})
 pkg_check_modules(httplib REQUIRED IMPORTED_TARGET GLOBAL cpp-httplib>=0.11)
 find_package(prometheus-cpp REQUIRED)

@@ -54,6 +54,10 @@ foreach(component server client common s3)
   install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-${component} COMPONENT ${component} RENAME copyright)
 endforeach()
 
+install(FILES ${CAIRN_RUNTIME_DIR}/libstdc++.so.6 DESTINATION lib/cairn COMPONENT common)
+install(FILES /usr/share/doc/libstdc++6/copyright DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-common COMPONENT common
+        RENAME copyright.libstdc++ OPTIONAL)
+
 # The servers contain RocksDB.
 install(FILES /usr/share/doc/librocksdb-dev/copyright DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/cairn-server COMPONENT server
         RENAME copyright.rocksdb OPTIONAL)
@@ -72,6 +76,7 @@ set(CPACK_COMPONENTS_ALL server client common library dev python s3)
 set(CPACK_COMPONENTS_GROUPING ONE_PER_GROUP)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS_PRIVATE_DIRS ${CAIRN_RUNTIME_DIR})
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_SERVER_PACKAGE_NAME cairn-server)
 set(CPACK_DEBIAN_CLIENT_PACKAGE_NAME cairn-client)

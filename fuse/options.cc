@@ -53,15 +53,10 @@ constexpr auto kValueKeys = std::to_array<std::string_view>(
     {"subdir", "names", "uid", "gid", "uidmap", "gidmap", "threads", "kernel_read_ahead_kib", "dirty_limit", "cache",
      "read_ahead", "atime_delay_ms", "request_timeout_ms", "write_timeout_ms", "identity", "rack", "zone", "max_leases"});
 
-template <size_t N>
-bool Contains(const std::array<std::string_view, N>& list, std::string_view item) {
-  return std::find(list.begin(), list.end(), item) != list.end();
-}
-
 Status Invalid(const std::string& message) { return {StatusCode::kInvalidArgument, message}; }
 
 Status RefuseOption(const std::string& key, const std::string& option) {
-  if (Contains(kValueKeys, key)) return Invalid("mount option " + key + " needs a value: " + key + "=...");
+  if (std::ranges::contains(kValueKeys, key)) return Invalid("mount option " + key + " needs a value: " + key + "=...");
   if (key == "noacl" || key == "nouser_xattr")
     return Invalid("mount option " + key + " is not supported: " + key.substr(2) + " is always on");
   if (key == "timeo" || key == "retrans")
@@ -141,7 +136,7 @@ Status ParseAssignment(const std::string& key, const std::string& value, MountOp
   if (key == "atime_delay_ms") return duration(10, options.access_times_ms);
   if (key == "request_timeout_ms") return duration(100, options.request_timeout_ms);
   if (key == "write_timeout_ms") return duration(100, options.write_timeout_ms);
-  return Contains(kIgnoredKeys, key) ? Status::Ok() : RefuseOption(key, key + "=" + value);
+  return std::ranges::contains(kIgnoredKeys, key) ? Status::Ok() : RefuseOption(key, key + "=" + value);
 }
 
 Status ParseMaster(std::string text, std::vector<std::string>& masters) {
@@ -196,7 +191,7 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
       continue;
     }
     options.words.push_back(part);
-    if (Contains(kIgnored, part) || Contains(kAlwaysOn, part)) continue;
+    if (std::ranges::contains(kIgnored, part) || std::ranges::contains(kAlwaysOn, part)) continue;
     if (ParseAccessTimes(part, options)) continue;
     if (part == "hard" || part == "soft") {
       options.hard = part == "hard";
@@ -226,7 +221,7 @@ Status ParseOptionList(const std::string& list, MountOptions& options, const War
       options.background = part == "bg";
       continue;
     }
-    if (Contains(kPassedOn, part)) {
+    if (std::ranges::contains(kPassedOn, part)) {
       options.kernel_options.push_back(part);
       continue;
     }

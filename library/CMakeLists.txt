@@ -8,14 +8,15 @@ target_link_libraries(cairn_shared PRIVATE cairn_version)
 cairn_code_kind(cairn_shared hot)
 set_target_properties(cairn_shared PROPERTIES
   OUTPUT_NAME cairn EXPORT_NAME cairn VERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR}.0 SOVERSION 0
-  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib
+  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib SKIP_BUILD_RPATH ON INSTALL_RPATH ""
   LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libcairn.map)
 
 # nodelete: after dlclose, its threads and libprotobuf still point into it.
 target_link_options(cairn_shared PRIVATE
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/libcairn.map -Wl,-z,nodelete -Wl,--as-needed -Wl,--gc-sections)
 if(NOT CAIRN_SANITIZE)
-  target_link_options(cairn_shared PRIVATE -Wl,-z,defs)
+  # The program that loads it may have loaded a libstdc++ that is older than the compiler's.
+  target_link_options(cairn_shared PRIVATE -static-libstdc++ -Wl,-z,defs)
 endif()
 
 # See fork.cc and process.cc.

@@ -15,7 +15,8 @@ foreach(name ${hot_protos} ${cold_protos})
             ${CMAKE_SOURCE_DIR}/proto/cairn/${name}.proto)
   list(APPEND pb_sources ${base}.pb.cc)
   if(name IN_LIST cold_protos AND CAIRN_MOLD)
-    set_source_files_properties(${base}.pb.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
+    set_source_files_properties(${base}.pb.cc PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>
+                                SKIP_PRECOMPILE_HEADERS ON)  # those hold for one level of optimization
   endif()
 endforeach()
 

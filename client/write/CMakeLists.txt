@@ -7,5 +7,5 @@ cairn_library(cairn_client_write
           write_budget.cc write_buffer.cc write_failures.cc write_pipeline.cc write_ticker.cc write_view.cc
           written_tails.cc
   DEPS cairn_client_layout cairn_client_relay)
-# g++ 12 misreads a std::optional that was reset.
+# g++ misreads a std::optional that was reset.
 target_compile_options(cairn_client_write PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)

@@ -8,10 +8,6 @@
 namespace cairn::replication {
 namespace {
 
-bool Contains(const std::vector<ServerId>& servers, ServerId server) {
-  return std::find(servers.begin(), servers.end(), server) != servers.end();
-}
-
 // A replica on a read-only disk cannot begin. A sync gives it another disk, if its server has one.
 bool MovesToAnotherDisk(const ReplicaInfo& info, Stamp base) { return info.read_only && base != Stamp{}; }
 
@@ -27,19 +23,19 @@ Reconfiguration::Reconfiguration(ReconfigureInput input) : input_(std::move(inpu
     Member member;
     member.server = server;
     member.in_old = true;
-    member.in_new = Contains(input_.members, server);
-    member.lost = Contains(input_.lost, server);
+    member.in_new = std::ranges::contains(input_.members, server);
+    member.lost = std::ranges::contains(input_.lost, server);
     members_.push_back(std::move(member));
   }
   for (ServerId server : input_.members) {
-    if (Contains(input_.old.members, server)) continue;
+    if (std::ranges::contains(input_.old.members, server)) continue;
     Member member;
     member.server = server;
     member.in_new = true;
     members_.push_back(std::move(member));
   }
   for (ServerId server : input_.outside) {
-    if (Contains(input_.old.members, server)) continue;
+    if (std::ranges::contains(input_.old.members, server)) continue;
     if (Find(server) == nullptr) members_.emplace_back().server = server;
     Find(server)->outside = true;
   }

@@ -1,5 +1,7 @@
 #include "master/chunks/form_adoption.h"
 
+#include <algorithm>
+
 #include "master/chunks/altered_chunks.h"
 #include "master/chunks/delete_procedure.h"
 #include "master/chunks/forgotten_writes.h"
@@ -19,7 +21,6 @@
 #include "master/state/chunks/adoption.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/chunk_refs.h"
-#include "master/state/contains.h"
 #include "master/state/lost_disks.h"
 #include "master/state/snapshots/shown_reader.h"
 
@@ -118,7 +119,7 @@ std::optional<FormAdoption::State> FormAdoption::TryStripe(ChunkId chunk, const 
   size_t count = 0;
   for (const auto& [place, info] : found.copies) {
     if (!IsFragment(info.chunk) || info.accepted != stamp || holders[PositionOf(info.chunk)] ||
-        Contains(holders, place.first))
+        std::ranges::contains(holders, place.first))
       continue;
     holders[PositionOf(info.chunk)] = place.first;
     ++count;

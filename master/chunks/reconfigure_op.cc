@@ -27,7 +27,6 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/chunk_refs.h"
-#include "master/state/contains.h"
 #include "master/state/lost_disks.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -59,7 +58,7 @@ ReconfigureOp::ReconfigureOp(Reconfigurations& owner, const Reconfigurations::De
 void ReconfigureOp::OnServerUp(ServerId server) {
   if (procedure_ == nullptr) return;
   // What a member has answered is not asked again in one attempt, and it may have come back with the disk that was missed.
-  if (procedure_->damaged() && Contains(procedure_->input().old.members, server)) {
+  if (procedure_->damaged() && std::ranges::contains(procedure_->input().old.members, server)) {
     procedure_.reset();
   } else {
     procedure_->OnMemberBack(server);
@@ -113,7 +112,7 @@ replication::Copies ReconfigureOp::Survivors() const {
 // Asks for other servers in place of those of `members` that are down or failed. False if W are left, or if there are no others.
 bool ReconfigureOp::ReplaceUnusable(const proto::ChunkRecord& record, std::vector<ServerId> members,
                                     const std::vector<ServerId>& failed) {
-  std::erase_if(members, [&](ServerId server) { return !deps_.servers.IsUp(server) || Contains(failed, server); });
+  std::erase_if(members, [&](ServerId server) { return !deps_.servers.IsUp(server) || std::ranges::contains(failed, server); });
   if (members.size() >= deps_.chooser.NextWriteQuorum(record) || !deps_.repair.settled()) return false;
   members = deps_.chooser.MembersAround(record, std::move(members), failed);
   if (members.empty()) return false;
@@ -183,7 +182,7 @@ bool ReconfigureOp::RestartsForRoom(const proto::ChunkRecord& record) {
 bool ReconfigureOp::OnlyHungOnesAreLeft() const {
   const std::vector<ServerId> carriers = procedure_->Carriers();
   return std::ranges::all_of(procedure_->input().members, [&](ServerId server) {
-    return Contains(carriers, server) || !deps_.servers.IsUp(server) || IsHung(deps_.servers, deps_.commander, server);
+    return std::ranges::contains(carriers, server) || !deps_.servers.IsUp(server) || IsHung(deps_.servers, deps_.commander, server);
   });
 }
 
@@ -254,7 +253,7 @@ bool ReconfigureOp::Begin() {
     std::erase_if(*given_up_, is_up);
   }
   for (ServerId member : input.old.members) {
-    if (IsRemoved(deps_.servers, member) || (given_up_ && Contains(*given_up_, member) && !is_up(member))) input.lost.push_back(member);
+    if (IsRemoved(deps_.servers, member) || (given_up_ && std::ranges::contains(*given_up_, member) && !is_up(member))) input.lost.push_back(member);
   }
   AddEvidence(*record, &input);
 
@@ -418,7 +417,7 @@ bool ReconfigureOp::Outdated() const {
     }
     if (!input.seal_is_last && input.outside.empty() && deps_.forgotten.SealIsLast(request_.chunk, *record)) return true;
     const auto unasked = [&](const auto& spare) {
-      return HasSealedBytes(spare.second, input.sealed) && deps_.servers.IsUp(spare.first) && !Contains(input.outside, spare.first);
+      return HasSealedBytes(spare.second, input.sealed) && deps_.servers.IsUp(spare.first) && !std::ranges::contains(input.outside, spare.first);
     };
     if (input.seal_is_last && std::ranges::any_of(deps_.evidence.Spares(request_.chunk), unasked)) return true;
   }

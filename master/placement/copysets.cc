@@ -7,7 +7,6 @@
 #include <string>
 #include <utility>
 
-#include "master/state/contains.h"
 
 namespace cairn::master {
 namespace {
@@ -56,7 +55,7 @@ class Builder {
         std::vector<ServerId> set = {server};
         int steps = kSearchSteps;
         if (Complete(pool, 0, &set, &steps)) {
-          std::erase_if(pool, [&](ServerId one) { return Contains(set, one); });
+          std::erase_if(pool, [&](ServerId one) { return std::ranges::contains(set, one); });
           Add(std::move(set));
         } else {
           pool.push_back(server);
@@ -177,9 +176,9 @@ std::vector<std::vector<ServerId>> AllCopysets(const std::vector<PlacementServer
 std::optional<ServerId> CopysetSuccessor(const std::vector<ServerId>& keep, const std::vector<ServerId>& candidates,
                                          const std::vector<std::vector<ServerId>>& sets) {
   for (const std::vector<ServerId>& set : sets) {
-    if (!std::all_of(keep.begin(), keep.end(), [&](ServerId member) { return Contains(set, member); })) continue;
+    if (!std::all_of(keep.begin(), keep.end(), [&](ServerId member) { return std::ranges::contains(set, member); })) continue;
     for (ServerId member : set) {
-      if (!Contains(keep, member) && Contains(candidates, member)) return member;
+      if (!std::ranges::contains(keep, member) && std::ranges::contains(candidates, member)) return member;
     }
   }
   std::vector<ServerId> sorted = keep;

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "master/placement/copysets.h"
-#include "master/state/contains.h"
 
 namespace cairn::master {
 namespace {
@@ -156,7 +155,7 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
   std::vector<const PlacementServer*> chosen;
   std::vector<std::string> used_domains;
   for (const PlacementServer& server : servers) {
-    if (!Contains(request.keep, server.server)) continue;
+    if (!std::ranges::contains(request.keep, server.server)) continue;
     chosen.push_back(&server);
     used_domains.push_back(FailureDomainKey(server, request.domain));
   }
@@ -175,8 +174,8 @@ Result<std::vector<ServerId>> Place(const PlacementRequest& request,
     if (server.up && server.full) ++full;
     if (server.up && server.full && server.in_class) really_full.push_back(&server);
     if (server.up && !server.accepting) ++closed[server.closed_as];
-    if (!server.up || server.full || !server.accepting || server.refuses_until_ns != 0 || Contains(request.exclude, server.server) ||
-        Contains(request.keep, server.server)) {
+    if (!server.up || server.full || !server.accepting || server.refuses_until_ns != 0 || std::ranges::contains(request.exclude, server.server) ||
+        std::ranges::contains(request.keep, server.server)) {
       continue;
     }
     open.push_back(&server);

@@ -9,7 +9,6 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/contains.h"
 #include "master/state/keys.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -160,7 +159,7 @@ void QuotaCheck::AddMove(InodeId inode, const std::vector<InodeId>& from, const 
   }
   AddGrowth(from, QuotaAmount() - QuotaAmount::Of(charge->usage), &demand->growth);
   AddGrowth(to, QuotaAmount::Of(charge->usage), &demand->growth);
-  if (std::ranges::any_of(to, [&](InodeId quota) { return !Contains(from, quota); }))
+  if (std::ranges::any_of(to, [&](InodeId quota) { return !std::ranges::contains(from, quota); }))
     demand->entering.push_back(inode);
 }
 

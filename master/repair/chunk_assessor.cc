@@ -18,7 +18,6 @@
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
 #include "master/state/chunks/replica_sets.h"
-#include "master/state/contains.h"
 #include "master/state/lost_disks.h"
 #include "master/state/records.h"
 
@@ -56,7 +55,7 @@ MemberFacts ChunkAssessor::FactsOfMember(ChunkId chunk, const proto::ChunkRecord
   member.server = id;
   const ServerInfo* server = deps_.servers.Find(member.server);
   const ReplicaDifference* difference = deps_.audit.Find(chunk, member.server);
-  member.carried = Contains(record.carriers(), id.value());
+  member.carried = std::ranges::contains(record.carriers(), id.value());
   member.failed_last = tried != nullptr && tried->target == member.server;
   if (server != nullptr) {
     member.removed = server->mode == proto::SERVER_REMOVED;

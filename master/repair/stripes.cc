@@ -1,5 +1,7 @@
 #include "master/repair/stripes.h"
 
+#include <algorithm>
+
 #include "master/chunks/altered_chunks.h"
 #include "master/chunks/chunk_evidence.h"
 #include "master/chunks/delete_procedure.h"
@@ -9,7 +11,6 @@
 #include "master/servers/cold_placement.h"
 #include "master/servers/server_registry.h"
 #include "master/servers/spread.h"
-#include "master/state/contains.h"
 
 namespace cairn::master {
 
@@ -77,8 +78,8 @@ void Stripes::Record(ChunkId chunk, Stamp stamp, const RepairPlan& plan,
   proto::ChangeFormCmd change = FormChange(proto::ChangeFormCmd::PLACE, chunk, *record, holders);
   change.clear_carriers();
   for (const ServerId holder : holders) {
-    if (holder == plan.target ||
-        (Contains(record->carriers(), holder.value()) && deps_.audit.Find(chunk, holder) == nullptr))
+    if (holder == plan.target || (std::ranges::contains(record->carriers(), holder.value()) &&
+                                  deps_.audit.Find(chunk, holder) == nullptr))
       change.add_carriers(holder.value());
   }
   if (!LogFormChange(deps_.pipeline, change).ok()) return fail();

@@ -31,7 +31,8 @@ Status ClaimLog(LogClient& client, const StoreFacts& store, const LogState& stat
   const std::string value = claim.SerializeAsString();
   // Written only once, so that a master with a wrong --etcd-prefix does not fill another cluster's etcd.
   CAIRN_ASSIGN_OR_RETURN(const KvReply present, client.Txn({.compares = {{key, value}}}));
-  return present.succeeded ? Status::Ok() : client.Txn({.puts = {{key, value}}}).status();
+  if (present.succeeded) return Status::Ok();
+  return client.Txn({.puts = {{key, value}}}).status();
 }
 
 std::optional<proto::LogClaim> ClaimToHonour(LogClient& client, const MetaStore& store, uint64_t log_id) {

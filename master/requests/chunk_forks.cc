@@ -24,7 +24,6 @@
 #include "master/sessions/session_sender.h"
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_families.h"
-#include "master/state/contains.h"
 #include "master/store/feature_level.h"
 
 namespace cairn::master {
@@ -119,7 +118,8 @@ Status ChunkForks::Start(const ForkPtr& fork) {
     const ServerId server(member);
     if (!deps_.servers.IsUp(server)) {
       fork->NoteProblem(deps_.servers.DownReason(server, deps_.time.now()));
-    } else if (!Contains(record->carriers(), member) || deps_.audit.Find(source, server) != nullptr) {
+    } else if (!std::ranges::contains(record->carriers(), member) ||
+               deps_.audit.Find(source, server) != nullptr) {
       fork->NoteProblem("the replica on " + ToString(server) + " awaits repair");
     } else {
       fork->copying[server] = deps_.commander.ForkAdvances(server);

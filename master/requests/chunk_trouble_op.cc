@@ -21,7 +21,6 @@
 #include "master/servers/chunk_placer.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/contains.h"
 #include "master/state/queries.h"
 #include "master/store/meta_store.h"
 
@@ -96,12 +95,12 @@ std::vector<ServerId> ChunkTroubleRequestOp::ChooseMembers(const proto::ChunkRec
   }
   std::vector<ServerId> members = placed.ok() ? *placed : good;
   for (ServerId server : troubled) {
-    if (members.size() < record.replicas() && !Contains(members, server)) members.push_back(server);
+    if (members.size() < record.replicas() && !std::ranges::contains(members, server)) members.push_back(server);
   }
   // Down members complete the set, so that they are brought up to date when they come back.
   for (uint32_t id_value : record.members()) {
     if (members.size() < write_quorum) break;
-    if (members.size() < record.replicas() && !Contains(members, ServerId(id_value)))
+    if (members.size() < record.replicas() && !std::ranges::contains(members, ServerId(id_value)))
       members.push_back(ServerId(id_value));
   }
   if (members.size() >= write_quorum) return members;
@@ -131,7 +130,7 @@ Status ChunkTroubleRequestOp::TakeBack(const proto::ChunkRecord& record, Reconfi
   }
   uint32_t expected = 0;
   for (uint32_t server : record.members()) {
-    if (!Contains(away, ServerId(server)) && deps_.servers.IsUp(ServerId(server))) ++expected;
+    if (!std::ranges::contains(away, ServerId(server)) && deps_.servers.IsUp(ServerId(server))) ++expected;
   }
   return deps_.repair.TakeBack(ChunkId(op.chunk()), expected, back, std::move(done));
 }

@@ -25,7 +25,6 @@
 #include "master/sessions/lease_table.h"
 #include "master/sessions/session_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/contains.h"
 #include "master/state/feed/feed_log.h"
 #include "master/state/queries.h"
 #include "master/state/records.h"
@@ -179,8 +178,8 @@ bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
   bool free = true;
   for (InodeId inode : touched) {
     if (!inode) continue;  // the one that the command makes
-    const bool directory = Contains(effects.directories, inode);
-    const bool removes = request_.has_unlink() || request_.has_trash_purge() || Contains(effects.last_name_gone, inode);
+    const bool directory = std::ranges::contains(effects.directories, inode);
+    const bool removes = request_.has_unlink() || request_.has_trash_purge() || std::ranges::contains(effects.last_name_gone, inode);
     if (removes && deps_.recoveries.EndWithoutRoom(inode)) continue;
     if (!directory && !waits_.Available(inode, failure)) {
       free = false;
@@ -188,13 +187,13 @@ bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
     }
   }
   if (!free) return false;
-  std::erase_if(impeded_, [&touched](const auto& entry) { return !Contains(touched, entry.first); });  // it leads to another file now
+  std::erase_if(impeded_, [&touched](const auto& entry) { return !std::ranges::contains(touched, entry.first); });  // it leads to another file now
   for (InodeId inode : touched) {
     if (!inode) continue;
     if (!rules().Hold(ServiceRule::kMoveRecallsBoth) && inode.value() == request_.rename().new_parent() &&
         inode.value() != request_.rename().parent())
       continue;
-    const bool deleting = Contains(effects.last_name_gone, inode);
+    const bool deleting = std::ranges::contains(effects.last_name_gone, inode);
     if (deps_.broker.OthersAtMost(inode, session, LeaseMode::kNone, deleting, id)) continue;
     free = false;
     impeded_[inode] = deleting;
@@ -202,7 +201,7 @@ bool MutationOp::Unimpeded(const Effects& effects, Status* failure) {
   if (!free && StillImpeded()) return false;
   // The size on record lags behind the sender's own writes.
   return std::ranges::all_of(effects.inodes, [&](InodeId inode) {
-    return Contains(effects.last_name_gone, inode) || !AnnouncesSize(deps_.meta, request_, inode) ||
+    return std::ranges::contains(effects.last_name_gone, inode) || !AnnouncesSize(deps_.meta, request_, inode) ||
            deps_.broker.OthersAtMost(inode, SessionId(), LeaseMode::kRead, false, id);
   });
 }

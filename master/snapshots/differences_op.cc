@@ -1,11 +1,12 @@
 #include "master/snapshots/differences_op.h"
 
+#include <algorithm>
+
 #include "master/runtime/options.h"
 #include "master/runtime/round_clock.h"
 #include "master/runtime/scheduler.h"
 #include "master/servers/server_registry.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/contains.h"
 #include "master/state/queries.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/shown_reader.h"
@@ -63,7 +64,8 @@ bool DifferencesOp::Ask(ChunkId one, ChunkId other) {
     *member->mutable_stamp() = stamp;
   }
   for (const uint32_t carrier : first->carriers()) {
-    if (!Contains(second->carriers(), carrier) || !sharing_.servers.IsUp(ServerId(carrier))) continue;
+    if (!std::ranges::contains(second->carriers(), carrier) || !sharing_.servers.IsUp(ServerId(carrier)))
+      continue;
     outcome_ = std::make_shared<std::optional<CommandOutcome>>();
     sharing_.commander.Send(
         ServerId(carrier), std::move(command), deps_.time.now() + 2 * kNanosPerSecond,

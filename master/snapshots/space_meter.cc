@@ -15,7 +15,6 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/chunk_families.h"
 #include "master/state/chunks/chunk_refs.h"
-#include "master/state/contains.h"
 #include "master/state/snapshots/snapshot_quota.h"
 #include "master/state/snapshots/snapshots.h"
 #include "master/state/tenants/volumes.h"
@@ -46,7 +45,7 @@ std::vector<FamilyMember> TakeLargestPart(const ServerRegistry& servers, std::ve
       ServerId(std::ranges::max_element(carried, {}, [](const auto& each) { return each.second; })->first);
   std::vector<FamilyMember> part;
   for (FamilyMember& member : std::exchange(*members, {}))
-    (!*server || Contains(member.record.carriers(), server->value()) ? part : *members)
+    (!*server || std::ranges::contains(member.record.carriers(), server->value()) ? part : *members)
         .push_back(std::move(member));
   return part;
 }

@@ -1,5 +1,7 @@
 #include "master/snapshots/staging_ops.h"
 
+#include <algorithm>
+
 #include "common/escape.h"
 #include "master/log/commit_pipeline.h"
 #include "master/log/space_guard.h"
@@ -9,7 +11,6 @@
 #include "master/runtime/scheduler.h"
 #include "master/sessions/session_registry.h"
 #include "master/snapshots/snapshot_taker.h"
-#include "master/state/contains.h"
 #include "master/state/snapshots/shown_ids.h"
 #include "master/state/snapshots/snapshots.h"
 #include "master/state/streams/live_changes.h"
@@ -102,7 +103,7 @@ Result<TakeProgress> RestoreSnapshot(const SnapshotDeps& deps, StagingDriver& dr
     CAIRN_RETURN_IF_ERROR(OutcomeOf(present));
     return TakeProgress{.done = true};
   }
-  if (Contains(present.succeeded(), restore.token())) return TakeProgress{.done = true};
+  if (std::ranges::contains(present.succeeded(), restore.token())) return TakeProgress{.done = true};
   CAIRN_RETURN_IF_ERROR(CheckInodeWritable(deps.meta, RootOfVolume(caller.volume).value()));
   const auto snapshot = SnapshotById(deps.meta, caller.volume, restore.id());
   if (!snapshot || snapshot->state() != proto::SNAPSHOT_READY)
@@ -148,7 +149,8 @@ Progress ReceiveSnapshotOp::Run() {
   if (receive.token().size() != kStagingTokenBytes) return Fail(BadStagingToken());
   if (receive.has_begin()) return Begin(std::move(staging));
   if (staging.token() != receive.token()) {
-    if (receive.commit() && Contains(staging.succeeded(), receive.token())) return AnswerWhenDurable();
+    if (receive.commit() && std::ranges::contains(staging.succeeded(), receive.token()))
+      return AnswerWhenDurable();
     return Fail({StatusCode::kFailedPrecondition,
                  "another restore or receive has taken over the volume: receive the stream again"});
   }

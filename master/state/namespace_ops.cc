@@ -10,7 +10,6 @@
 #include "master/state/chunk_queries.h"
 #include "master/state/chunks/cuts.h"
 #include "master/state/chunks/rollback_list.h"
-#include "master/state/contains.h"
 #include "master/state/permissions.h"
 #include "master/state/queries.h"
 #include "master/state/streams/origins.h"
@@ -261,7 +260,7 @@ void DropName(Context& c, InodeId inode, proto::InodeRecord* record, InodeId dir
 }
 
 void SetKept(Context& c, InodeId inode, proto::RemoveResult* result) {
-  result->set_in_trash(inode && !Contains(c.effects().inodes_removed, inode) && InTrash(c.txn(), inode));
+  result->set_in_trash(inode && !std::ranges::contains(c.effects().inodes_removed, inode) && InTrash(c.txn(), inode));
   bool held = !c.effects().orphans.empty();
   if (result->in_trash()) {
     const std::vector<SessionId> holders = HoldersOf(c.txn(), inode);

@@ -67,8 +67,11 @@ bool ReadCache::Find(uint8_t space, std::string_view key, std::optional<std::str
   const char* const entry = EntryOf(*place.slot);
   const EntryHead head = HeadOf(entry);
   if (head.space != space || std::string_view(entry + sizeof head, head.key_bytes) != key) return false;
-  value->reset();
-  if (head.present) value->emplace(entry + sizeof head + head.key_bytes, head.value_bytes);
+  if (head.present) {
+    value->emplace(entry + sizeof head + head.key_bytes, head.value_bytes);
+  } else {
+    value->reset();
+  }
   if (written_ - (*place.slot & kPositionMask) > ring_bytes_ / 2) Append(place, space, key, *value);
   return true;
 }

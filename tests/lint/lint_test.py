@@ -11,10 +11,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 COPIED = ["scripts/lint", ".clang-format", ".clang-tidy", ".flake8", "CMakePresets.json",
           "cmake/CairnBuild.cmake", "cmake/CairnCodeKinds.cmake", "common/mutex.h",
-          "scripts/jobs", ".eslintrc.json"]
-PROJECT = """cmake_minimum_required(VERSION 3.25)
+          "scripts/jobs", "scripts/eslint/config.cjs"]
+PROJECT = """cmake_minimum_required(VERSION 4.4)
 project(sample LANGUAGES CXX)
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 include(cmake/CairnBuild.cmake)
 include(cmake/CairnCodeKinds.cmake)
@@ -63,8 +63,10 @@ def lint(files: dict[str, str], exempt: list[str], *arguments: str) -> subproces
                  "scripts/lint-exempt.txt": "\n".join(exempt + ["scripts/lint", "scripts/jobs",
                                                                 "common/mutex.h"])}
         for name, text in files.items():
-            (root / name).parent.mkdir(exist_ok=True)
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
+        (root / "build").mkdir()
+        (root / "build/eslint").symlink_to(ROOT / "build/eslint")
         shutil.copymode(ROOT / "scripts/lint", root / "scripts/lint")
         return subprocess.run(["scripts/lint", *arguments], cwd=root, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

@@ -150,8 +150,8 @@ def test_the_missing_functions_work_with_an_old_glibc(tmp_path):
     for folder in ("bin", "lib"):
         (tmp_path / folder).mkdir()
     (tmp_path / "probe.cc").write_text(PROBE)
-    run("g++", "-std=c++20", tmp_path / "probe.cc", "-o", tmp_path / "bin/probe")
+    run("g++", "-std=c++23", tmp_path / "probe.cc", "-o", tmp_path / "bin/probe")
     for library in ("libgcc_s.so.1", "libstdc++.so.6"):
-        run("cp", "-L", "/usr/lib/x86_64-linux-gnu/" + library, tmp_path / "lib")
+        run("cp", "-L", run("g++", f"-print-file-name={library}").strip(), tmp_path / "lib")
     run(Path(__file__).parents[2] / "scripts/archive-glibc", tmp_path)
     run(old / "ld-linux-x86-64.so.2", "--library-path", f"{old}:{tmp_path}/lib", tmp_path / "bin/probe")

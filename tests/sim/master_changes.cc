@@ -11,9 +11,6 @@ using namespace replication;  // NOLINT: the actions of the cores, in a file tha
 
 namespace {
 
-bool Contains(const std::vector<ServerId>& servers, ServerId server) {
-  return std::find(servers.begin(), servers.end(), server) != servers.end();
-}
 std::string Number(ChunkId chunk) { return "chunk " + std::to_string(chunk.value()); }
 
 }  // namespace
@@ -133,7 +130,7 @@ void Master::OnActivate(ChunkId chunk, const Activate& activate) {
     now.newer_than_record = false;
     now.activating = false;
     for (ServerId old : before) {
-      if (Contains(activate.config.members, old)) continue;
+      if (std::ranges::contains(activate.config.members, old)) continue;
       world_.Mark("a member was moved away");
       CallServer(
           old, "erase " + Number(chunk) + " in epoch " + ToString(activate.config.epoch),
@@ -301,7 +298,7 @@ std::vector<ServerId> Master::ChooseMembers(const std::vector<ServerId>& keep,
                                             const std::set<ServerId>& avoid, size_t count) {
   std::vector<ServerId> chosen;
   const auto consider = [&](ServerId server) {
-    if (chosen.size() < count && !Contains(chosen, server)) chosen.push_back(server);
+    if (chosen.size() < count && !std::ranges::contains(chosen, server)) chosen.push_back(server);
   };
   for (ServerId server : keep) {
     if (!avoid.contains(server)) consider(server);
@@ -346,7 +343,7 @@ void Master::Repair(ChunkId chunk) {
   Work& work = work_[chunk];
   if (record.deleted || record.open || work.change || work.deletion || record.sealed == Stamp{}) return;
   for (ServerId member : record.config.members) {
-    if (Contains(record.carriers, member) || !IsUp(member) || record.carriers.empty()) continue;
+    if (std::ranges::contains(record.carriers, member) || !IsUp(member) || record.carriers.empty()) continue;
     if (!work.syncing.insert(member).second) continue;
     world_.AfterOn(kMaster, 1500, [this, chunk, member] { work_[chunk].syncing.erase(member); });
     // A fresh epoch: the target may have promised more than the configuration's.
@@ -365,8 +362,8 @@ void Master::Repair(ChunkId chunk) {
 }
 
 void Master::NoteCarrier(Record& record, ServerId server, bool carries) {
-  const bool listed = Contains(record.carriers, server);
-  if (carries && !listed && Contains(record.config.members, server)) record.carriers.push_back(server);
+  const bool listed = std::ranges::contains(record.carriers, server);
+  if (carries && !listed && std::ranges::contains(record.config.members, server)) record.carriers.push_back(server);
   if (!carries && listed) std::erase(record.carriers, server);
 }
 
@@ -376,7 +373,7 @@ void Master::OnRegister(ServerId server, bool needs_floor, const ReplyFn& reply)
   if (lost_.erase(server) > 0) {
     // Attempts that counted it as lost start again: what it holds shall not be given up without need.
     for (auto& [chunk, work] : work_) {
-      if (!work.change || work.activating || !Contains(work.change->input().old.members, server)) continue;
+      if (!work.change || work.activating || !std::ranges::contains(work.change->input().old.members, server)) continue;
       if (work.change->phase() == Reconfiguration::Phase::kActive) continue;
       world_.Mark("a member declared lost came back in time");
       work.change.reset();
@@ -412,7 +409,7 @@ void Master::MergeReplica(ServerId server, ChunkId chunk, const ReplicaInfo& inf
     return;
   }
   if (work.change || work.deletion) return;
-  if (!Contains(record.config.members, server)) {
+  if (!std::ranges::contains(record.config.members, server)) {
     erase(record.config.epoch);
     return;
   }

@@ -125,10 +125,6 @@ class StructureTest(unittest.TestCase):
         callers = {path for path, text in self.sources.items() if SOCKET_CALL.search(text)}
         self.assertEqual(callers, MAY_CALL_SOCKETS)
 
-    def test_no_views_are_used(self):
-        """Debian 12's clang, which builds the fuzzers, cannot compile those of libstdc++."""
-        self.assertEqual([path for path, text in self.sources.items() if "views::" in text], [])
-
     def test_errors_are_told_apart_by_code_or_cause(self):
         readers = {path for path, text in self.sources.items() if TEXT_DECISION.search(text)}
         self.assertEqual(readers, MAY_DECIDE_BY_TEXT)

@@ -5,7 +5,6 @@
 #include "master/state/chunk_ops.h"
 #include "master/state/chunks/chunk_files.h"
 #include "master/state/chunks/cold.h"
-#include "master/state/contains.h"
 #include "master/state/ops/ops.h"
 #include "master/store/feature_level.h"
 

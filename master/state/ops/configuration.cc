@@ -10,7 +10,6 @@
 #include "master/state/chunks/power_cuts.h"
 #include "master/state/chunks/rollbacks.h"
 #include "master/state/chunks/spanning_appends.h"
-#include "master/state/contains.h"
 #include "master/state/ops/ops.h"
 #include "master/state/pending_shrinks.h"
 #include "master/state/queries.h"
@@ -248,9 +247,9 @@ Status ApplyReportCarriers(Context& c, const proto::ReportCarriersCmd& op) {
   proto::ChunkRecord record = before;
   record.clear_carriers();
   for (const uint32_t server : op.carriers()) {
-    if (!Contains(before.members(), server))
+    if (!std::ranges::contains(before.members(), server))
       return Refuse(chunk, "cs" + std::to_string(server) + " is not in the replica set");
-    if (!Contains(record.carriers(), server)) record.add_carriers(server);
+    if (!std::ranges::contains(record.carriers(), server)) record.add_carriers(server);
   }
   // Enough members hold the data again: what it waited for.
   if (record.state() == proto::CHUNK_DAMAGED &&

@@ -8,7 +8,6 @@
 #include "common/object_names.h"
 #include "common/transaction_limits.h"
 #include "master/state/chunk_queries.h"
-#include "master/state/contains.h"
 #include "master/state/effects.h"
 #include "master/state/feed/feed_capture.h"
 #include "master/state/ops/ops.h"
@@ -164,7 +163,7 @@ class StepApplier {
                            IsDirectory(from.record) ? Entry(step_.argument()) : FileEntry(step_.argument()));
     const std::vector<InodeId> quotas = QuotasOver(c_.txn(), from.parent);
     if (std::ranges::any_of(QuotasOver(c_.txn(), to.parent),
-                            [&](InodeId quota) { return !Contains(quotas, quota); }))
+                            [&](InodeId quota) { return !std::ranges::contains(quotas, quota); }))
       reply_.add_entering(from.inode.value());
     CAIRN_RETURN_IF_ERROR(step_.kind() == Step::LINK ? Link(from, to) : Move(from, to));
     return from.inode;

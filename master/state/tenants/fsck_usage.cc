@@ -1,8 +1,8 @@
 #include "master/state/tenants/fsck_usage.h"
 
+#include <algorithm>
 #include <optional>
 
-#include "master/state/contains.h"
 #include "master/state/fsck_checker.h"
 #include "master/state/tenants/usage_ledger.h"
 
@@ -48,7 +48,7 @@ QuotaAmount UnlinkedBelow(const MetaReader& reader, InodeId top) {
   for (auto it = reader.Scan(Family::kHolds, "", ""); it->Valid(); it->Next()) {
     const InodeId file(keys::NumberAt(it->key(), 0));
     if (std::exchange(previous, file) == file) continue;
-    if (const auto charge = LoadUnlinked(reader, file); charge && Contains(charge->quotas, top))
+    if (const auto charge = LoadUnlinked(reader, file); charge && std::ranges::contains(charge->quotas, top))
       amount = amount + charge->charged;
   }
   return amount;

@@ -69,6 +69,13 @@ Threads::Thread*& ThreadOf(std::thread* handle) { return *reinterpret_cast<Threa
 
 }  // namespace
 
+// The layout of std::thread::_State, which is private. In an unnamed namespace, the compiler would conclude
+// that nothing implements it.
+struct ThreadBody {
+  virtual ~ThreadBody() = default;
+  virtual void Run() = 0;
+};
+
 // NOLINTBEGIN(bugprone-reserved-identifier)
 CAIRN_WRAP(pthread_mutex_lock, int, pthread_mutex_t* mutex) {
   if (Kernel::OfThread() != nullptr) AllThreads().MaybeYield();
@@ -123,9 +130,9 @@ CAIRN_WRAP(_ZNSt28__atomic_futex_unsigned_base19_M_futex_notify_allEPj, void, co
 }
 
 CAIRN_WRAP(_ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_deleteIS1_EEPFvvE, void,
-           std::thread* handle, std::unique_ptr<std::thread::_State> state, void (*)()) {
-  ThreadOf(handle) = AllThreads().Start(Kernel::Get()->node(),
-                                        [main = std::shared_ptr(std::move(state))] { main->_M_run(); });
+           std::thread* handle, std::unique_ptr<ThreadBody> state, void (*)()) {
+  ThreadOf(handle) =
+      AllThreads().Start(Kernel::Get()->node(), [main = std::shared_ptr(std::move(state))] { main->Run(); });
 }
 CAIRN_WRAP(_ZNSt6thread4joinEv, void, std::thread* handle) {
   while (!ThreadOf(handle)->finished) AllThreads().Wait(ThreadOf(handle));
