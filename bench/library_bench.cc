@@ -95,7 +95,7 @@ struct Tally {
 };
 
 // Each process calls `prepare` with its index, waits for the others, and repeats what `prepare` returned.
-Tally& Race(size_t processes, double seconds, const std::function<std::function<void()>(size_t)>& prepare) {
+Tally* Race(size_t processes, double seconds, const std::function<std::function<void()>(size_t)>& prepare) {
   void* const shared =
       mmap(nullptr, sizeof(Tally), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   Require(shared != MAP_FAILED, "out of memory");
@@ -111,13 +111,13 @@ Tally& Race(size_t processes, double seconds, const std::function<std::function<
     std::exit(0);
   }
   for (int status = 0; wait(&status) > 0;) Require(status == 0, "a process failed");
-  return tally;
+  return &tally;
 }
 
 double Records(const std::string& path, double seconds, size_t batch_size) {
   const std::string record(kRecordBytes, 'x');
   const std::vector<cairn_bytes> batch(batch_size, {record.data(), record.size()});
-  const Tally& tally = Race(4, seconds, [&](size_t) {
+  const Tally& tally = *Race(4, seconds, [&](size_t) {
     const cairn_handle cluster = Cairn(cairn_connect(nullptr, nullptr));
     const cairn_handle producer = Cairn(cairn_producer_open(cluster, path.c_str(), CAIRN_CREATE, 0666));
     return
@@ -135,7 +135,7 @@ double Records(const std::string& path, double seconds, size_t batch_size) {
 double LockedAppends(double seconds, const std::vector<std::string>& paths) {
   const std::string record(kRecordBytes, 'x');
   Posix(close(Posix(creat(paths[0].c_str(), 0666))));
-  const Tally& tally = Race(paths.size(), seconds, [&](size_t index) {
+  const Tally& tally = *Race(paths.size(), seconds, [&](size_t index) {
     return [&, fd = Posix(open(paths[index].c_str(), O_WRONLY | O_APPEND))] {
       Posix(flock(fd, LOCK_EX));
       Posix(write(fd, record.data(), record.size()));
