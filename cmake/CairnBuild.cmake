@@ -13,6 +13,16 @@ add_compile_options(-fno-semantic-interposition)  # position-independent code ma
 add_compile_options(-fPIC)  # also in programs, so that they can share precompiled headers with libraries
 add_compile_options($<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)  # g++ collects no garbage below 1 GiB
 
+# A GCC that was built for a glibc before 2.30 measures timed waits by the wall clock, so setting the time back would
+# delay heartbeats and the renewal of leases. Only its headers decide that.
+include(CheckCXXSymbolExists)
+foreach(call COND_CLOCKWAIT MUTEX_CLOCKLOCK RWLOCK_CLOCKLOCK)
+  check_cxx_symbol_exists(_GLIBCXX_USE_PTHREAD_${call} version CAIRN_HAS_${call})
+  if(NOT CAIRN_HAS_${call})
+    add_compile_definitions(_GLIBCXX_USE_PTHREAD_${call}=1)
+  endif()
+endforeach()
+
 add_library(cairn_flags INTERFACE)
 target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/generated)
 target_compile_options(cairn_flags INTERFACE

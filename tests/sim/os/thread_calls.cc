@@ -108,6 +108,11 @@ CAIRN_WRAP(pthread_cond_clockwait, int, void* condition, pthread_mutex_t* mutex,
   Acquire(mutex, pthread_mutex_trylock);
   return woken ? 0 : ETIMEDOUT;
 }
+CAIRN_WRAP(pthread_cond_timedwait, int, pthread_cond_t* condition, pthread_mutex_t* mutex,
+           const timespec* until) {
+  CAIRN_CHECK(Kernel::OfThread() == nullptr, "this wait would last longer if the wall clock were set back");
+  return Real_pthread_cond_timedwait(condition, mutex, until);
+}
 CAIRN_WRAP(_ZNSt18condition_variable10notify_oneEv, void, void* condition) {
   if (Kernel* kernel = Kernel::Get()) kernel->threads().WakeOne(condition);
 }
