@@ -1,7 +1,5 @@
 #include "fuse/caches/page_dropper.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -72,7 +70,7 @@ void PageDropper::Run(std::function<void()> work, const std::function<bool(pid_t
   const auto progress = std::make_shared<Progress>();
   const std::future<void> done = progress->done.get_future();
   threads_.Run([progress, work = std::move(work)] {
-    progress->thread = gettid();
+    progress->thread = OwnNumberInProc();
     work();
     progress->done.set_value();
   });
@@ -83,10 +81,11 @@ void PageDropper::Run(std::function<void()> work, const std::function<bool(pid_t
   for (microseconds pause = kBackoff.first; done.wait_for(pause) != std::future_status::ready;
        pause = kBackoff.Next(pause)) {
     const pid_t thread = progress->thread;
-    if (thread == 0) continue;
+    // Without /proc, a thread that waits for a processor looks blocked, so it gets some time first.
+    if (thread == 0 || (thread < 0 && pause < kBackoff.longest)) continue;
     if (enough(thread)) return;
     if (std::chrono::steady_clock::now() >= deadline &&
-        InspectThread(thread).kind != ThreadState::Kind::kRunnable)
+        InspectInProc(thread).kind != ThreadState::Kind::kRunnable)
       return;
   }
 }

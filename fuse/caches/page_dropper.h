@@ -58,7 +58,7 @@ class PageDropper {
   void Drop(InodeId inode, uint64_t begin, uint64_t end, Options options);
   // Makes the fill of this one page, if there is one, read again.
   void Reread(InodeId inode, uint64_t begin, uint64_t end) { (void)SkipFill(inode, {begin, end}); }
-  // Returns when `work` is done, or when `enough` holds for the thread that runs it.
+  // Returns when `work` is done, or when `enough` holds for the OwnNumberInProc of the thread that runs it.
   void Run(std::function<void()> work, const std::function<bool(pid_t)>& enough);
 
   bool Idle() { return threads_.Idle(); }

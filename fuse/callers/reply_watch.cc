@@ -33,13 +33,14 @@ bool MaySleepOnPage(pid_t thread) {
   std::string function;  // "0" if it is withheld, or the thread has just woken
   std::ifstream("/proc/" + std::to_string(thread) + "/wchan") >> function;
   const auto names = [&](const char* part) { return function.find(part) != std::string::npos; };
-  return !ProcIsOurs() || function == "0" || names("folio") || names("page") || names("mapping");
+  return function == "0" || names("folio") || names("page") || names("mapping");
 }
 
 }  // namespace
 
-bool MayBeBlockedOnPage(pid_t thread) {
-  return InspectThread(thread).kind == ThreadState::Kind::kUnknown && MaySleepOnPage(thread);
+bool MayBeBlockedOnPage(pid_t number) {
+  const auto asleep = [number] { return InspectInProc(number).kind == ThreadState::Kind::kUnknown; };
+  return number < 0 || (asleep() && MaySleepOnPage(number) && asleep());
 }
 
 ReplyWatch::Pending ReplyWatch::Note(InodeId inode, pid_t thread, Pending pending) {
@@ -78,7 +79,7 @@ ReplyWatch::Progress ReplyWatch::ProgressOf(Call& call) {
   const ThreadState state = InspectThread(call.thread);
   if (state.kind == ThreadState::Kind::kIdle) return Progress::kPassed;
   if (state.kind == ThreadState::Kind::kUnknown)
-    return MaySleepOnPage(call.thread) ? Progress::kBlocked : Progress::kPassed;
+    return !ProcIsOurs() || MaySleepOnPage(call.thread) ? Progress::kBlocked : Progress::kPassed;
   const int64_t cpu_ns = CpuNanosOf(call.thread, state);
   int64_t last_ns = call.cpu_ns;
   const bool stepped = last_ns >= 0 && cpu_ns - last_ns >= kCpuStepNanos;

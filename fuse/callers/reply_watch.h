@@ -24,8 +24,9 @@
 
 namespace cairn::fuse {
 
-// Whether the thread sleeps uninterruptibly, and not visibly on anything other than a page.
-bool MayBeBlockedOnPage(pid_t thread);
+// Whether a thread of the mount sleeps uninterruptibly, and not visibly on anything other than a page.
+// `number` is its OwnNumberInProc.
+bool MayBeBlockedOnPage(pid_t number);
 
 class ReplyWatch {
  public:

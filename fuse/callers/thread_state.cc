@@ -1,7 +1,9 @@
 #include "fuse/callers/thread_state.h"
 
 #include <cerrno>
+#include <charconv>
 #include <csignal>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string_view>
@@ -31,8 +33,22 @@ ThreadState ParseThreadState(const std::string& stat) {
 ThreadState InspectThread(pid_t thread) {
   // A missing file would prove nothing: /proc may hide other users' processes.
   if (kill(thread, 0) != 0 && errno == ESRCH) return {.kind = ThreadState::Kind::kIdle};
-  if (!ProcIsOurs()) return {};
-  const std::string id = std::to_string(thread);
+  return ProcIsOurs() ? InspectInProc(thread) : ThreadState{};
+}
+
+pid_t OwnNumberInProc() {
+  thread_local const pid_t number = [] {
+    std::error_code error;
+    const std::string name = std::filesystem::read_symlink("/proc/thread-self", error).filename();
+    pid_t found = -1;
+    std::from_chars(name.data(), name.data() + name.size(), found);
+    return found;
+  }();
+  return number;
+}
+
+ThreadState InspectInProc(pid_t number) {
+  const std::string id = std::to_string(number);
   const auto read = [&id](const char* name) {
     std::ostringstream text;
     text << std::ifstream("/proc/" + id + "/task/" + id + "/" + name).rdbuf();

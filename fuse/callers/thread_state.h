@@ -25,4 +25,9 @@ ThreadState ParseThreadState(const std::string& stat);
 // `thread` is positive.
 ThreadState InspectThread(pid_t thread);
 
+// The calling thread's number in /proc, which may belong to an outer PID namespace. -1 if it has none.
+pid_t OwnNumberInProc();
+// Takes such a number, so it also works where callers are hidden.
+ThreadState InspectInProc(pid_t number);
+
 }  // namespace cairn::fuse

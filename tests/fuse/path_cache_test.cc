@@ -1,12 +1,15 @@
 #include "fuse/caches/path_cache.h"
 
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <random>
 #include <thread>
+
+#include "fuse/callers/reply_watch.h"
 
 namespace cairn::fuse {
 namespace {
@@ -94,6 +97,23 @@ TEST(ThreadStateTest, ThisThreadRunsAndAnEndedOneIsIdle) {
   if (child == 0) _exit(0);
   ASSERT_EQ(waitpid(child, nullptr, 0), child);
   EXPECT_EQ(InspectThread(child).kind, ThreadState::Kind::kIdle);
+}
+
+TEST(ThreadStateTest, ARunningThreadIsNotTakenForBlockedInAnotherPidNamespace) {
+  constexpr int kNotPermitted = 77;
+  const auto in_child = [](const auto& work) {
+    const pid_t child = fork();
+    if (child == 0) _exit(work());
+    int status = 0;
+    return waitpid(child, &status, 0) == child && WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+  };
+  const auto look = [] {
+    const pid_t number = OwnNumberInProc();
+    return InspectInProc(number).kind == ThreadState::Kind::kRunnable && !MayBeBlockedOnPage(number) ? 0 : 1;
+  };
+  const int result = in_child([&] { return unshare(CLONE_NEWPID) == 0 ? in_child(look) : kNotPermitted; });
+  if (result == kNotPermitted) GTEST_SKIP() << "a PID namespace needs root";
+  EXPECT_EQ(result, 0);
 }
 
 TEST(ThreadStateTest, NeitherANameNorATruncatedLineMisleads) {
