@@ -80,12 +80,6 @@ void CallRecorder::SetActive(bool active) {
 }
 
 // Asked while the thread waits for its reply: afterwards it may be gone.
-std::string CallRecorder::ProgramOf(uint32_t thread) {
-  const auto [known, first] = programs_.try_emplace(thread);
-  if (first) std::getline(std::ifstream("/proc/" + std::to_string(thread) + "/comm"), known->second);
-  return known->second;
-}
-
 void CallRecorder::NoteRequest(std::string_view request) {
   if (!active()) return;
   const auto header = LeadingStruct<fuse_in_header>(request);
@@ -93,6 +87,8 @@ void CallRecorder::NoteRequest(std::string_view request) {
   if (kind == kRecordedKinds.end()) return;
   const std::string_view body = request.substr(sizeof header);
   const std::string_view names = body.substr(std::min(kind->name_offset, body.size()));
+  std::string program;  // exec changes it, so it is read for each call
+  std::getline(std::ifstream("/proc/" + std::to_string(header.pid) + "/comm"), program);
   const MutexLock lock(mu_);
   if (open_.size() + ended_.calls.size() >= kMostCalls) {
     ++ended_.dropped;
@@ -102,7 +98,7 @@ void CallRecorder::NoteRequest(std::string_view request) {
                                    .node = header.nodeid,
                                    .name = std::string(names.substr(0, names.find('\0'))),
                                    .thread = header.pid,
-                                   .program = ProgramOf(header.pid),
+                                   .program = std::move(program),
                                    .uid = header.uid,
                                    .began_ns = clock_.NowNanos()},
                           .awaited = header.opcode == FUSE_SETLKW ? "a lock" : ""};
@@ -136,7 +132,6 @@ void CallRecorder::NoteReply(uint64_t unique, int error, std::string_view body, 
 
 CallRecorder::Batch CallRecorder::Take() {
   const MutexLock lock(mu_);
-  programs_.clear();
   for (auto& [unique, open] : open_) {
     open.Advance(clock_.NowNanos());
     if (open.call.took_ns - open.shown_ns < kNanosPerSecond) continue;

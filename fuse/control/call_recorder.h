@@ -64,13 +64,10 @@ class CallRecorder {
     int64_t shown_ns = 0;
   };
 
-  std::string ProgramOf(uint32_t thread) CAIRN_REQUIRES(mu_);
-
   const Clock& clock_;
   std::atomic<bool> active_{false};
   Mutex mu_;
   std::unordered_map<uint64_t, OpenCall> open_ CAIRN_GUARDED_BY(mu_);
-  std::unordered_map<uint32_t, std::string> programs_ CAIRN_GUARDED_BY(mu_);  // since the last Take
   Batch ended_ CAIRN_GUARDED_BY(mu_);
 };
 

@@ -69,7 +69,7 @@ def test_a_profile_shows_paths_programs_and_a_call_that_hangs(start):
         assert "Recording" in process.stderr.readline()
         assert write()["bytes"] == 5
         site.expect(lambda: write()["path"] == "/v/d/old")  # a slow master tells no path
-        run("mkdir", site.top / "d/new")
+        run("sh", "-c", ': < "$0/old"; exec mkdir "$0/new"', site.top / "d")
         call = until("mkdir")
         assert call["program"] == "mkdir" and call["path"].endswith("/new")
         assert "the master" in call["waited_us"]
