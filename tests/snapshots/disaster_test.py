@@ -9,6 +9,8 @@ import shutil
 from harness import ROOT, Cluster, attempt, main, require, run
 from model_test import require_equal
 
+BLOCK = re.compile(r"(?:```sh\n# At site (.)\n|[Aa]t site (.)[^\n]*:\n\n```console\n)(.*?)```", re.DOTALL)
+
 
 class Sites:
     def __init__(self, first):
@@ -23,11 +25,11 @@ class Sites:
 
     def follow(self, heading):
         section = (ROOT / "docs/operations/snapshots.md").read_text().split(f"## {heading}\n")[1]
-        blocks = re.findall(r"```sh\n# At site (.)\n(.*?)```", section.split("\n## ")[0], re.DOTALL)
+        blocks = BLOCK.findall(section.split("\n## ")[0])
         require(blocks, f"'{heading}' has no commands")
-        for site, commands in blocks:
-            for command in commands.splitlines():
-                self.execute(site, command)
+        for in_block, in_text, lines in blocks:
+            for command in re.findall(r"(?m)^(?:# )?(cairn .*)", lines):
+                self.execute(in_block or in_text, command)
 
     def execute(self, site, command):
         command = re.sub(r"--to (\S+)", lambda to: "--to " + self.address(to[1]), command)

@@ -232,7 +232,7 @@ def the_commands_of_the_manual_work(cluster):
     (cluster.top / "projects/plan").write_text("plan")
     page = (ROOT / "docs/operations/snapshots.md").read_text().split("## Backup streams\n")[1]
     run("env", f"PATH={cluster.binaries}:{os.environ['PATH']}", f"CAIRN_MASTER={cluster.masters()}", "bash",
-        "-ec", "".join(re.findall(r"(?s)```sh\n(.*?)```", page.split("\n## ")[0])))
+        "-ec", "".join(re.findall(r"(?m)^# (.*\n)", page.split("\n## ")[0])))
     require_tree(describe(cluster.top / "projects"), cluster.top / "restored/.snapshots/tuesday")
 
 
