@@ -16,7 +16,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CAIRN_SANITIZE MATCHES "fuzzer-no-
     ${CMAKE_SOURCE_DIR}/cli/machine/config_edits.cc ${CMAKE_SOURCE_DIR}/cli/core/format.cc ${CMAKE_SOURCE_DIR}/cli/core/parse.cc ${CMAKE_SOURCE_DIR}/cli/core/policy_text.cc
     ${CMAKE_SOURCE_DIR}/common/config/config_text.cc ${CMAKE_SOURCE_DIR}/cli/core/json_file.cc ${CMAKE_SOURCE_DIR}/cli/files/location_text.cc ${CMAKE_SOURCE_DIR}/cli/core/find_expression.cc
     ${CMAKE_SOURCE_DIR}/client/interrupt.cc ${CMAKE_SOURCE_DIR}/client/thread_credentials.cc ${CMAKE_SOURCE_DIR}/master/etcd/etcd_options.cc ${CMAKE_SOURCE_DIR}/master/replication/batch_codec.cc
-    ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc ${CMAKE_SOURCE_DIR}/fuse/callers/thread_state.cc ${CMAKE_SOURCE_DIR}/fuse/callers/thread_calls.cc)
+    ${CMAKE_SOURCE_DIR}/fuse/id_map.cc ${CMAKE_SOURCE_DIR}/fuse/options.cc ${CMAKE_SOURCE_DIR}/fuse/callers/thread_state.cc ${CMAKE_SOURCE_DIR}/fuse/callers/thread_calls.cc
+    ${CMAKE_SOURCE_DIR}/fuse/callers/calling_process.cc)
   set_target_properties(cairn-fuzz PROPERTIES UNITY_BUILD OFF)  # sources of several targets
   target_link_libraries(cairn-fuzz PRIVATE cairn_flags cairn_net cairn_wire cairn_replication cairn_meta_txn cairn_stream_format cairn_proto cairn_common fmt::fmt OpenSSL::Crypto)
   target_link_options(cairn-fuzz PRIVATE -fsanitize=fuzzer)
