@@ -79,7 +79,6 @@ void CallRecorder::SetActive(bool active) {
   ended_ = {};
 }
 
-// Asked while the thread waits for its reply: afterwards it may be gone.
 void CallRecorder::NoteRequest(std::string_view request) {
   if (!active()) return;
   const auto header = LeadingStruct<fuse_in_header>(request);
@@ -87,7 +86,8 @@ void CallRecorder::NoteRequest(std::string_view request) {
   if (kind == kRecordedKinds.end()) return;
   const std::string_view body = request.substr(sizeof header);
   const std::string_view names = body.substr(std::min(kind->name_offset, body.size()));
-  std::string program;  // exec changes it, so it is read for each call
+  // Read for each call, because exec changes it, and now, because the thread may be gone after its reply.
+  std::string program;
   std::getline(std::ifstream("/proc/" + std::to_string(header.pid) + "/comm"), program);
   const MutexLock lock(mu_);
   if (open_.size() + ended_.calls.size() >= kMostCalls) {

@@ -44,6 +44,8 @@ def only_the_header_is_exported_and_all_is_documented(cluster):
     dynamic = run("readelf", "-d", LIBRARY)
     require("[libcairn.so.0]" in dynamic and not re.search("tcmalloc|grpc|rocksdb|fuse", dynamic), dynamic)
     run("gcc", "-std=c99", "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only", "-xc", HEADER)
+    run("g++", "-std=c++20", "-fsyntax-only", f"-I{ROOT}", "-xc++", ROOT / "client/client.h")
+    require("libstdc++" not in dynamic or "san.so" in dynamic, "a program may have an older libstdc++")
 
 
 def damage_one_replica(cluster):
