@@ -53,6 +53,11 @@ if(CAIRN_CCACHE)
   # Objects do not depend on where the sources lie, so a second clone finds those of the first.
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
                                   CCACHE_SLOPPINESS=pch_defines,time_macros ${CAIRN_CCACHE})
+  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    # ccache guesses the compiler from its file name. Behind a script named c++ it allows for clang, whose precompiled
+    # headers depend on their sources' times, so a second clone would compile everything again.
+    list(INSERT CMAKE_CXX_COMPILER_LAUNCHER 1 CCACHE_COMPILERTYPE=gcc)
+  endif()
 endif()
 find_program(CAIRN_MOLD mold)
 if(CAIRN_MOLD)
