@@ -16,7 +16,7 @@ PROMPTS = ("$ ", "# ")
 BLOCK = re.compile(r"^```(sh|console)\n(.*?)^```", re.M | re.S)
 
 # These change nothing, so they are repeated until the cluster has reached the state that the manual shows.
-QUERY = re.compile(r"cairn (status|doctor|fsck|\w+ (list|status|plan|verify))\b")
+QUERY = re.compile(r"cairn (status|doctor|fsck|top|\w+ (list|status|plan|verify))\b")
 
 # By command: output that depends on timing, or is too long to help. The manual shows "..." instead.
 OMITTED = {
@@ -26,6 +26,7 @@ OMITTED = {
     "cairn machine restart": r"^.*: restarted etcd .*\n",
     "cairn loss list": r"^The master is still looking .*\n",
     "cairn rebalance apply": r"\A(.*\n)*?(?=\d+ moves)|(?<=all the time\n)(.*\n)+",
+    "cairn top": r"\A(.*\n)*(?=.* CLIENT\n)|^\n.* SLOWEST DISKS\n(.*\n)*",
     "cairn status$": r"^Events:\n(  .*\n)*",
 }
 
@@ -72,6 +73,12 @@ class Page:
 
     def blocks(self):
         return list(BLOCK.finditer(self.path.read_text()))
+
+    def recipe(self, beginning):
+        """The code block, in any language, that starts with this text."""
+        blocks = re.findall(r"^```\w*\n(.*?)^```", self.path.read_text(), re.M | re.S)
+        [found] = [block for block in blocks if block.startswith(beginning)]
+        return found
 
     def unchecked(self):
         return [f"{self.name}: {commands_of(block[2])[0]}" for index, block in enumerate(self.blocks())

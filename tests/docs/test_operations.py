@@ -1,5 +1,6 @@
 """The pages in docs/operations show what the commands print. The cases share one cluster, in order."""
 
+import contextlib
 import os
 import re
 import shutil
@@ -7,11 +8,16 @@ import shutil
 import pytest
 from fleet import Fleet, together
 from harness import ROOT, run, tmpfs
+from power_site import PowerSite
 from recovering import await_copies, save_key
 from samples import Page, shell_at_home
 from setting_up import await_settled, invite, join_lines
 
 PAGES = {path.stem: Page(str(path.relative_to(ROOT))) for path in ROOT.glob("docs/operations/*.md")}
+
+# By test_by_hand.py, tests/kubernetes/test_chart.py and tests/export/servers_test.py.
+CHECKED_ELSEWHERE = r"install-by-hand\.md|kubernetes\.md|nfs-ls"
+IN_LOCAL_CLUSTER = 'cairn() { command cairn --dir ~/cluster "$@"; }\n'
 
 
 class SmallFleet(Fleet):
@@ -133,6 +139,16 @@ def test_a_stuck_lock(fleet):
     m1.run("rm /root/busy")
 
 
+def test_finding_the_busiest(fleet):
+    [m1] = fleet.named("m1")
+    m1.run("touch /root/busy; while [ -e /root/busy ]; do "
+           "dd if=/dev/zero of=/mnt/cairn/jobs/output bs=1M count=1 conv=notrunc,fsync; sleep 0.1; "
+           "done > /dev/null 2>&1 &")
+    m1.wait("cairn top --rounds 1 | grep /jobs/output")
+    show("troubleshooting", "cairn top", m1)
+    m1.run("rm /root/busy /mnt/cairn/jobs/output")
+
+
 def test_a_server_comes_and_goes(fleet):
     m1, s4 = fleet.named("m1 s4")
     s4.run(invite(m1))
@@ -194,7 +210,7 @@ def test_recovering(fleet):
 
 def test_cold_data(namespaces, binaries, tmp_path):
     """In a local cluster, because the code needs seven servers."""
-    shell = shell_at_home(tmp_path, binaries, 'cairn() { command cairn --dir ~/cluster "$@"; }\n')
+    shell = shell_at_home(tmp_path, binaries, IN_LOCAL_CLUSTER)
     with tmpfs(tmp_path):
         try:
             run(*shell("cairn up --no-mount --chunkservers 7; cairn mkdir /archive; "
@@ -206,5 +222,34 @@ def test_cold_data(namespaces, binaries, tmp_path):
             run(*shell("cairn down"))
 
 
+def test_changes_after_a_restore(namespaces, binaries, tmp_path):
+    shell = shell_at_home(tmp_path, binaries, IN_LOCAL_CLUSTER)
+    with tmpfs(tmp_path):
+        try:
+            run(*shell("cairn up --mount ~/top; mkdir top/home; seq 9999 > top/home/ledger; cairn sync /; "
+                       "cairn umount top; cairn master backup ~/backup; cairn up; "
+                       "echo 0 | dd of=top/home/ledger conv=notrunc,fsync; cairn down; "
+                       "cairn up --recover --from ~/backup --yes; "
+                       "until cairn master changes | grep -e --dismiss; do sleep 0.5; done"))
+            PAGES["backups"].show("cairn master changes", shell)
+        finally:
+            run(*shell("cairn down"))
+
+
+def test_a_power_cut(namespaces, binaries, tmp_path):
+    with tmpfs(tmp_path), contextlib.closing(
+            PowerSite(tmp_path / "cluster", binaries, tmp_path, periodic_sync=False)) as site:
+        site.start()
+        run("sh", "-ec", f"cd {site.top}; mkdir logs; seq 1000 > logs/job.log; sync logs/job.log; "
+                         "seq 500 >> logs/job.log")
+        site.cairn("cat", "/logs/job.log")  # makes the writer report its size, and forget the data
+        site.power_cycle(*site.chunkservers)
+        assert site.rolled_back()
+        shell = shell_at_home(tmp_path, binaries, IN_LOCAL_CLUSTER)
+        PAGES["troubleshooting"].show("cairn loss list", shell, exit_code=6)
+        PAGES["troubleshooting"].show("cairn loss dismiss", shell)
+
+
 def test_no_block_was_left_out(fleet):
-    assert [block for page in PAGES.values() for block in page.unchecked()] == []
+    left = [block for page in PAGES.values() for block in page.unchecked()]
+    assert [block for block in left if not re.search(CHECKED_ELSEWHERE, block)] == []

@@ -3,26 +3,19 @@
 import errno
 import os
 import random
-import re
 import signal
 import socket
 import subprocess
 from pathlib import Path
 
-from harness import ROOT, attempt, run, wait_until
+from docs.samples import Page
+from harness import attempt, run, wait_until
 from libnfs import NfsClient
 from machine import ALICE, STAFF, MountTest, shell
 
-MANUAL = (ROOT / "docs/operations/mounting.md").read_text()
+MANUAL = Page("docs/operations/mounting.md")
 EXPORT = "/srv/cairn"
 DATA = random.Random(1).randbytes(300_000)
-
-
-def recipe(beginning):
-    """The manual's code block that starts with this text."""
-    (block,) = (text for text in re.findall(r"^```\w*\n(.*?)^```", MANUAL, re.M | re.S)
-                if text.startswith(beginning))
-    return block
 
 
 def listens(port):
@@ -54,10 +47,10 @@ class ServerTest(MountTest):
         self.addCleanup(run, "umount", "--no-mtab", "--lazy", path)
 
     def mount_export(self):
-        shell(recipe("mkdir -p /srv").replace("m1.example:9400", self.cluster.masters()), "/")
+        shell(MANUAL.recipe("mkdir -p /srv").replace("m1.example:9400", self.cluster.masters()), "/")
 
     def configure(self, path):
-        Path(path).write_text(recipe(f"# {path}"))
+        Path(path).write_text(MANUAL.recipe(f"# {path}"))
 
     def start(self, ready, *command):
         log = self.local / f"{command[0]}.log"
@@ -144,6 +137,14 @@ class Nfs(ServerTest):
 
     def test_version_4(self):
         self.use_and_restart(4)  # libnfs cannot reclaim its open files, so it only inspects them
+
+    def test_the_manual_shows_the_listing(self):
+        self.crash(self.server)
+        self.cluster = self.new_cluster("fresh")
+        self.remount()
+        shell("mkdir home", EXPORT)
+        self.start_ganesha()
+        MANUAL.show("nfs-ls", lambda script: ["sh", "-ec", script])
 
 
 class Samba(ServerTest):
