@@ -280,8 +280,8 @@ void ServerMembership::Down(ServerInfo& server, const std::string& reason) {
     });
   }
   deps_.servers.MarkDown(server, deps_.time.now());
-  if (deps_.silence.CatchingUp(deps_.time.now()))
-    server.downs_ns.pop_back();  // it gave up on a master that stood still
+  // It does not flap if its absence was planned, or if it gave up on a master that stood still.
+  if (server.in_maintenance() || deps_.silence.CatchingUp(deps_.time.now())) server.downs_ns.pop_back();
   deps_.commander.OnServerDown(
       id, Status(StatusCode::kUnavailable, ToString(id) + " went down (" + reason + ")"));
   deps_.audit.OnDown(id);

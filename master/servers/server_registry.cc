@@ -266,6 +266,7 @@ std::shared_ptr<ServerChannel> ServerRegistry::Accept(ServerId id, const proto::
     return a.disk_uuid() == b.disk_uuid() && a.storage_class() == b.storage_class();
   };
   if (server.incarnation == request.incarnation() && !server.downs_ns.empty() &&
+      server.downs_ns.back() == server.down_since_ns &&
       !std::equal(server.disks.begin(), server.disks.end(), request.disks().begin(), request.disks().end(), same_disk))
     server.downs_ns.pop_back();
   server.incarnation = request.incarnation();

@@ -322,6 +322,21 @@ TEST_F(HealthTest, AServerInMaintenanceCountsAsAwayWhileItStillRuns) {
   EXPECT_EQ(Stopped(proto::SERVER_MAINTENANCE, 4), 0u);
 }
 
+TEST_F(HealthTest, RestartsInMaintenanceAreNotTakenForFlapping) {
+  const auto restart_three_times = [&](uint32_t index) {
+    for (int i = 0; i < 3; ++i) {
+      h_.StopServer(index);
+      h_.StartServer(index);
+    }
+  };
+  Start(3);
+  ASSERT_TRUE(Change(proto::SERVER_MAINTENANCE, 1, 3600).ok());
+  restart_three_times(1);
+  restart_three_times(2);
+  EXPECT_THAT(Shown().warnings(), testing::Contains(HasSubstr("cs2 went down 3 times")));
+  EXPECT_EQ(Shown().servers(0).downs_last_hour(), 0u);
+}
+
 TEST_F(HealthTest, NoServerLeavesBesideAMaintenanceIfThatStopsNewWrites) {
   Start(3);
   ASSERT_TRUE(Change(proto::SERVER_MAINTENANCE, 1, 3600).ok());
