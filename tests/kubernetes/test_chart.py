@@ -10,6 +10,7 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from harness import MIB, VolumeCluster, wait_until
 from harness.csi import FILES, Plugin
 from kubelet import TOOLS, Node
+from samples import Page
 
 APPEND = """umask 007; exec 3>> log
 for ((n = 0; ; n++)); do [ ! -e stop ] || break; echo "$UID $n" >&3; sleep 0.05; done
@@ -66,6 +67,17 @@ def test_pods_meet_their_quota_and_the_kubelet_knows_their_usage(node):
     assert wait_until(lambda: usage() == [8 * MIB] * 2)
     assert "Read-only" in node.shell("reader", "rm -f f").stderr
     assert node.shell("writer", "rm f").returncode == 0
+
+
+def test_the_manual_shows_what_kubectl_prints(node):
+    def shell(script):
+        return ["env", f"PATH={TOOLS}", f"KUBECONFIG={node.folder}/kubeconfig", "/bin/sh", "-ec", script]
+
+    page = Page("docs/operations/kubernetes.md")
+    page.show("kubectl -n kube-system rollout", shell)
+    node.pod("web", 1000)
+    page.show("kubectl exec", shell)
+    assert page.unchecked() == []
 
 
 def test_two_users_lose_no_append_through_an_upgrade_and_a_failover(node):
