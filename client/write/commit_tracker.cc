@@ -69,7 +69,9 @@ PendingCommit CommitTracker::Take() {
     commit.size = size;
     reported_size_ = size;
   }
-  if (std::exchange(mtime_changed_, false)) commit.mtime = mtime_;
+  if (mtime_changed_) commit.mtime = mtime_;
+  // The rest of the size brings the time again: seals that reach the master before it set the master's own.
+  if (size == shape_.size()) mtime_changed_ = false;
   commit.overwritten_begin = overwritten_begin_;
   commit.overwritten_end = overwritten_end_;
   commit.preallocated_bytes = preallocated_bytes_;
