@@ -69,9 +69,7 @@ PendingCommit CommitTracker::Take() {
     commit.size = size;
     reported_size_ = size;
   }
-  if (mtime_changed_) commit.mtime = mtime_;
-  // The rest of the size brings the time again: seals that reach the master before it set the master's own.
-  if (size == shape_.size()) mtime_changed_ = false;
+  if (std::exchange(mtime_changed_, false)) commit.mtime = mtime_;
   commit.overwritten_begin = overwritten_begin_;
   commit.overwritten_end = overwritten_end_;
   commit.preallocated_bytes = preallocated_bytes_;

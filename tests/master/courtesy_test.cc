@@ -432,6 +432,31 @@ TEST_F(CourtesyTest, RecoveryMovesTheMtimeExactlyWhenItFindsUntoldWrites) {
   EXPECT_NE(b_->GetAttr(sealed.inode).entry().attr().mtime().seconds(), kSetSeconds);
 }
 
+TEST_F(CourtesyTest, SealsAheadOfTheirCommitKeepTheMtimeThatTheWriterTold) {
+  constexpr int64_t kSetSeconds = 5;
+  const auto mtime_after_seals = [&](const std::string& name, bool times_follow) {
+    const Written file = Write(name);
+    proto::InodeCommit early = Seal(file);
+    early.clear_seals();
+    early.clear_size();
+    early.mutable_mtime()->set_seconds(kSetSeconds);
+    EXPECT_EQ(Commit(early), StatusCode::kOk);
+    proto::InodeCommit only_seals = Seal(file);
+    only_seals.clear_size();
+    only_seals.clear_mtime();
+    only_seals.set_times_follow(times_follow);
+    EXPECT_EQ(Commit(only_seals), StatusCode::kOk);
+    proto::InodeCommit last = early;
+    last.clear_mtime();
+    last.set_size(100);
+    last.set_keep(proto::LEASE_NONE);
+    EXPECT_EQ(Commit(last), StatusCode::kOk);
+    return b_->GetAttr(file.inode).entry().attr().mtime().seconds();
+  };
+  EXPECT_EQ(mtime_after_seals("told", /*times_follow=*/true), kSetSeconds);
+  EXPECT_NE(mtime_after_seals("of the first release", /*times_follow=*/false), kSetSeconds);
+}
+
 TEST_F(CourtesyTest, ALockIsHandedOnOnlyOnceTheContestIsDurable) {
   const uint64_t inode = NewFile("f");
   HoldLock(inode, proto::LOCK_EXCLUSIVE, 0);

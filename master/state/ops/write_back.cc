@@ -194,8 +194,10 @@ Status ApplyCommit(Context& c, const proto::InodeCommit& commit) {
     return {StatusCode::kFileTooLarge, "a file has at most " + std::to_string(kMaxFileBytes) + " bytes"};
   // Once seals are on record, no recovery looks for the size in these chunks any more, whatever the announcement knew of them.
   const uint64_t size = std::max({record.size(), commit.size(), end});
-  // Seals told ahead of an announcement bring no time. (An announcement without one comes after utimensat.)
-  if (size > record.size() && !commit.has_size() && !commit.has_mtime()) *record.mutable_mtime() = c.now();
+  // Seals told ahead of their commit bring no time. With `times_follow` the writer tells it or has told it, perhaps by
+  // utimensat, and a lease that ends first moves it. (A size without a time comes after utimensat.)
+  if (size > record.size() && !commit.has_size() && !commit.has_mtime() && !commit.times_follow())
+    *record.mutable_mtime() = c.now();
   const bool written = size > record.size() || std::ranges::any_of(commit.seals(), std::not_fn(&proto::ChunkSeal::never_begun));
   NoteCommittedWrites(c, commit, size, &record);
   record.set_size(size);

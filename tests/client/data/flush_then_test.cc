@@ -42,21 +42,6 @@ TEST_F(FlushThenTest, TheQuorumConfirmsAndMakesTheSizeKnown) {
   EXPECT_EQ(file_->TakeCommit().size, (block + 1) * 4096);
 }
 
-TEST_F(FlushThenTest, TheTimeOfAWriteIsToldAgainWithTheRestOfItsSize) {
-  const TimeSpec written{.seconds = 1000};
-  for (const int number : {2, 3}) cluster_.server(number).Hold();
-  ASSERT_TRUE(file_->Write(4096, Pattern(4096, 2), written).ok());
-  const PendingCommit early = file_->TakeCommit();
-  EXPECT_EQ(early.size, 4096u);
-  EXPECT_EQ(early.mtime, written);
-  for (const int number : {2, 3}) cluster_.server(number).Release();
-  ASSERT_EQ(file_->Flush().ToString(), "ok");
-  const PendingCommit rest = file_->TakeCommit();
-  EXPECT_EQ(rest.size, 8192u);
-  EXPECT_EQ(rest.mtime, written);
-  EXPECT_FALSE(file_->TakeCommit().mtime.has_value());
-}
-
 TEST_F(FlushThenTest, OneReplicaConfirmsNothingAndFlushGoesOn) {
   cluster_.server(2).Hold();
   cluster_.server(3).Hold();
