@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <ranges>
 
 #include "cli/core/config.h"
 #include "cli/core/keyring.h"
@@ -18,7 +19,9 @@ namespace {
 // The entry of / below which the path stays, as far as its text tells. Empty if there is none.
 std::string TopEntryOf(const std::string& path) {
   std::string top;
-  for (const std::string component : std::filesystem::path(path).relative_path()) {
+  // A std::filesystem::path would take gigabytes for the longest line of a script.
+  for (const auto part : std::views::split(path, '/')) {
+    const std::string_view component(part);
     if (component == "..") return "";
     if (top.empty() && component != ".") top = component;
   }
