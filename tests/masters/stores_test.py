@@ -334,7 +334,9 @@ def a_standby_loses_its_store(site: Deployment) -> None:
     site.start("m2")
     site.wait_for_masters("m1", "m2")
     site.move_store_aside("m2")
-    site.wait_for("a finding", lambda: "m2 could not accept changes" in site.attempt("status").stdout)
+    # It ends instead if its store happens to need a new file first.
+    site.wait_for("a finding", lambda: "m2 could not accept changes" in site.attempt("status").stdout
+                  or "the master cannot go on" in site.log("m2"))
     site.kill("m2")
     site.store("m2").with_suffix(".old").rename(site.store("m2"))
     (site.store("m2") / "CURRENT").write_text("damaged")
