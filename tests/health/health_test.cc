@@ -337,6 +337,22 @@ TEST_F(HealthTest, RestartsInMaintenanceAreNotTakenForFlapping) {
   EXPECT_EQ(Shown().servers(0).downs_last_hour(), 0u);
 }
 
+TEST_F(HealthTest, AReloadOfDisksInMaintenanceKeepsEarlierDowns) {
+  Start(3);
+  h_.StopServer(1);
+  h_.StartServer(1);
+  ASSERT_TRUE(Change(proto::SERVER_MAINTENANCE, 1, 3600).ok());
+  const auto same_process = h_.core().servers().Find(ServerId(1))->incarnation;
+  h_.on_register = [&](uint32_t, proto::Register* request) {
+    request->set_incarnation(same_process);
+    request->mutable_disks(0)->set_storage_class("ssd");
+  };
+  h_.StopServer(1);
+  h_.StartServer(1);
+  h_.on_register = nullptr;
+  EXPECT_EQ(Shown().servers(0).downs_last_hour(), 1u);
+}
+
 TEST_F(HealthTest, NoServerLeavesBesideAMaintenanceIfThatStopsNewWrites) {
   Start(3);
   ASSERT_TRUE(Change(proto::SERVER_MAINTENANCE, 1, 3600).ok());
