@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -17,9 +16,6 @@ from setting_up import INIT, ask, await_settled, eventually, invite, require_und
 
 ACCEPT_TAILS = ("runuser -u cairn -- cairn-master --config /etc/cairn/master.conf "
                 "--data /var/lib/cairn/master --accept-copied-tails")
-
-pytestmark = pytest.mark.skipif(not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK),
-                                reason="this needs etcd and loop devices")
 
 
 @pytest.fixture(scope="module")

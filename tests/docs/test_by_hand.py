@@ -1,20 +1,17 @@
 """Follows docs/operations/install-by-hand.md, with its own settings and commands."""
 
-import os
 import re
-import shutil
 
 import pytest
 from fleet import Fleet, together
 from samples import Page
+from setting_up import lead
 
 PAGE = Page("docs/operations/install-by-hand.md")
 
 
 @pytest.fixture
 def fleet(namespaces, binaries, tmp_path):
-    if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
-        pytest.skip("this needs etcd and loop devices")
     opened = Fleet(tmp_path, binaries)
     machines = [opened.server(name, disks=2) for name in ("m1", "m2", "m3")]
     hosts = "".join(f"{each.port.address} {each.name}.example\n" for each in machines)
@@ -80,11 +77,6 @@ def add_masters(m1, *others):
     m1.wait("cairn master verify")
     lead(m1)
     PAGE.show("cairn master list", m1.command)
-
-
-def lead(m1):
-    """A loaded machine may have caused an election."""
-    m1.wait("cairn master list | grep -q '^m1 *leader' || { cairn master handover m1; false; }")
 
 
 def replace_etcd_member(m1, m3):

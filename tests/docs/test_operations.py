@@ -1,9 +1,7 @@
 """The pages in docs/operations show what the commands print. The cases share one cluster, in order."""
 
 import contextlib
-import os
 import re
-import shutil
 
 import pytest
 from fleet import Fleet, together
@@ -11,7 +9,7 @@ from harness import ROOT, run, tmpfs
 from power_site import PowerSite
 from recovering import await_copies, save_key
 from samples import Page, shell_at_home
-from setting_up import await_settled, invite, join_lines
+from setting_up import await_settled, invite, join_lines, lead
 
 PAGES = {path.stem: Page(str(path.relative_to(ROOT))) for path in ROOT.glob("docs/operations/*.md")}
 
@@ -31,8 +29,6 @@ class SmallFleet(Fleet):
 
 @pytest.fixture(scope="module")
 def fleet(namespaces, binaries, tmp_path_factory):
-    if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
-        pytest.skip("this needs etcd and loop devices")
     opened = SmallFleet(tmp_path_factory.mktemp("fleet"), binaries)
     for name in ("m1", "m2", "m3", "s4", "site-b"):
         opened.server(name, disks=2 if name == "m2" else 1)
@@ -53,11 +49,6 @@ def story(request, earlier_failures):
 
 def show(page, beginning, machine, **options):
     return PAGES[page].show(beginning, machine.command, **options)
-
-
-def lead(m1):
-    """A loaded machine may have caused an election."""
-    m1.wait("cairn master list | grep -q '^m1 *leader' || { cairn master handover m1; false; }")
 
 
 def test_installing(fleet):

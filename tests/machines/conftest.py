@@ -6,15 +6,12 @@ etcd. CAIRN_KILL_SET_UP=1, which ctest sets, kills and repeats the set-up of tes
 """
 
 import os
-import shutil
 
 import pytest
 from fleet import Fleet
 
 
 def open_fleet(binaries, tmp_path_factory):
-    if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
-        pytest.skip("this needs etcd and loop devices")
     image = os.environ.get("CAIRN_MACHINE_IMAGE")
     software = binaries.parent / "packages" if image else binaries
     opened = Fleet(tmp_path_factory.mktemp("fleet"), software, image, os.environ.get("CAIRN_ETCD_DIR"))

@@ -6,6 +6,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+import pytest
 from harness import run
 from machine import GUEST, Container, Namespaces
 
@@ -53,6 +54,8 @@ class Port:
 class Fleet:
     def __init__(self, folder, software, image=None, etcd=None):
         """With an `image`, the machines are containers and `software` holds packages; otherwise programs."""
+        if not shutil.which("etcd") or not os.access("/dev/loop-control", os.W_OK):
+            pytest.skip("this needs etcd and loop devices")
         self.folder, self.software, self.machines, self.ipv6 = folder, software, [], False
         self.kind = partial(Container, image=image) if image else partial(Namespaces, etcd=etcd)
         self.bridge = f"bridge{next(SERIALS)}"

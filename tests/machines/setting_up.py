@@ -90,6 +90,11 @@ def await_settled(*servers):
     eventually(settled)
 
 
+def lead(m1):
+    """A loaded machine may have caused an election."""
+    m1.wait("cairn master list | grep -q '^m1 *leader' || { cairn master handover m1; false; }")
+
+
 def masters_in(machine, name):
     return set(re.findall(r"([\w.]+|\[[\w:]+\]):9400", re.sub("#.*", "", machine.path(name).read_text())))
 
