@@ -157,7 +157,7 @@ class HostilePeers {
 
   // Whoever holds a lease and is silent may keep others waiting until its term is over, and no longer.
   void EverybodyIsAnswered() {
-    h_.Advance(60'000);
+    h_.Advance(kLongestWaitMs);
     for (const uint64_t number : asked_) ASSERT_TRUE(a_->HasReply(number)) << "request " << number << " waits for ever";
     OthersAreServed();
     MetadataIsConsistent();
@@ -166,7 +166,10 @@ class HostilePeers {
   void OthersAreServed() {
     proto::Request request;
     request.mutable_get_attr()->set_inode(kRoot);
-    EXPECT_EQ(CodeOf(b_->Call(std::move(request))), StatusCode::kOk);
+    const uint64_t number = b_->Send(std::move(request));
+    // The hostile client may have the root's write lease, as a mount with write-behind does.
+    if (h_.core().leases().Writer(InodeId(kRoot))) h_.Advance(kLongestWaitMs);
+    EXPECT_EQ(CodeOf(b_->Wait(number)), StatusCode::kOk);
   }
 
   void MetadataIsConsistent() {
@@ -180,6 +183,8 @@ class HostilePeers {
   }
 
  private:
+  static constexpr int64_t kLongestWaitMs = 60'000;
+
   // Each unless its stream stands.
   void ConnectClient() {
     if (client_ != nullptr && !client_->closed) return;
