@@ -118,7 +118,8 @@ Foci:
   15 permanently full disks                  34 disks turn read-only, and work again
   16 rolled-back and cloned masters          35 a server crashes while it adopts a disk
   17 lapsed sessions and master restarts     36 a data set beyond the lease limit
-  18 several masters and their faults
+  18 several masters and their faults        37 two clients take turns at a file
+                                             38 a server returns after its replicas were replaced
 )",
              fmt::join(cairn::sim::service::kIngredientNames, ","), static_cast<int>(cairn::sim::service::kLastFocus),
              CaseCounts::kShortRunSeeds);
