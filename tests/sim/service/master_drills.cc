@@ -160,7 +160,7 @@ void MasterDrills::EndIdleness() {
   for (int ms = 0; ms < 20'000 && group_.etcd().Head().confirmed() != 0; ++ms) run_(1);
   Require(group_.etcd().Head().confirmed() == 0, "the successor of an idle leader needs a tail");
   world_.Cut(group_.node(), kEtcd, 100);
-  group_.WriteLargeBatch();
+  group_.WriteBatchOf(1);  // a large one would not go to the tails
   quiet_(false);
   run_(50);
   std::ranges::for_each(group_.members(), &ReplicatedMaster::LosePower);

@@ -123,8 +123,8 @@ ReplicatedMaster& MasterGroup::AnyStandby() const {
   return *members_[(node() - kFirstMaster + 1 + world_.Random(members_.size() - 1)) % members_.size()];
 }
 
-void MasterGroup::WriteLargeBatch() {
-  Post([name = NodeName(node()), bytes = world_.Between(3'000, 9'000)](master::TestMaster& target) {
+void MasterGroup::WriteBatchOf(int64_t bytes) {
+  Post([name = NodeName(node()), bytes](master::TestMaster& target) {
     target.parts().pipeline.Put(master::Family::kMeta, "simulated/large", std::string(bytes, 'x'));
     target.parts().pipeline.Put(master::Family::kMeta, kMachineNameKey, name);
   });

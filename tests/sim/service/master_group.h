@@ -46,8 +46,9 @@ class MasterGroup final : public Masters {
   EtcdNode& etcd() { return etcd_; }
   const master::ReplicationOptions& replication() const { return replication_; }
 
-  // Has the leader write a batch of several KiB, which includes a key of its own machine.
-  void WriteLargeBatch();
+  // Has the leader write a batch, which includes a key of its own machine.
+  void WriteBatchOf(int64_t bytes);
+  void WriteLargeBatch() { WriteBatchOf(world_.Between(3'000, 9'000)); }
   // An operator's mistake, and its correction.
   void RestoreEtcd(const master::ModelKv& snapshot);
   void UndoRestore();
