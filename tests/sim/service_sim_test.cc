@@ -89,7 +89,7 @@ TEST_F(ServiceSimulator, AllFeaturesMeet) {
 }
 
 TEST_F(ServiceSimulator, MountsWithWriteBehindKeepAPrefix) {
-  Sums sums = Run(Focus::kAny, 15, kQueues | kFeed | kSnapshots | kFailover);
+  Sums sums = Run(Focus::kLapse, 15, kQueues | kFeed | kSnapshots | kFailover);
   for (const char* path : {"several changes were queued", "queued changes were discarded", "a prefix of a queue survived", "a sync reported a revoked queue"})
     EXPECT_GT(sums.marks[path], 0u) << path;
 }

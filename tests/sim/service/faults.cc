@@ -65,6 +65,7 @@ void Faults::Begin(int64_t duration_ms) {
   }
   if (focus == Focus::kTruncations) clients_.CrashTruncators();
   if (focus == Focus::kConversions) StrikeConversions();
+  if (focus == Focus::kLapse && cluster_.Has(kQueues)) StrikeQueues();
   if (master_faults_) master_faults_->Begin(until_);
   NextFault();
 }
@@ -350,11 +351,19 @@ void Faults::LoseAnswer(int64_t until) {
   After(2, [this, until] { LoseAnswer(until); });
 }
 
-void Faults::CutOffBeyondTerm() {
+// A queue is empty within milliseconds, so a cut at a random time seldom finds one.
+void Faults::StrikeQueues() {
+  cluster_.gateway.from_client.emplace_back([this](Connection& end, proto::ClientMessage& message) {
+    if (message.request().has_queued() && world_.Chance(50)) CutOffBeyondTerm(end.peer());
+    return true;
+  });
+}
+
+void Faults::CutOffBeyondTerm(std::optional<NodeId> client) {
   const int64_t duration_ms = world_.Between(5'000, 10'000);
   if (duration_ms > LeftMs() || std::exchange(one_lost_, true)) return;
   world_.CountFault("a client cut off for longer than its term");
-  Separate(masters_.node(), AnyClient().node(), duration_ms);
+  Separate(masters_.node(), client ? *client : AnyClient().node(), duration_ms);
   After(duration_ms, [this] { one_lost_ = false; });
   if (cluster_.options.focus == Focus::kVolumes) return StopMaster(false);
   if (world_.Chance(700)) After(world_.Between(0, duration_ms), [this] { StopMaster(master_power_); });

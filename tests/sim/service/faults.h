@@ -44,7 +44,8 @@ class Faults {
   void Blackout();
   void ForgetfulServer();
   void LoseAnswer(int64_t until);
-  void CutOffBeyondTerm();
+  void StrikeQueues();
+  void CutOffBeyondTerm(std::optional<NodeId> client = {});
   void DiskFault();
 
   void StopServer(ServerNode& server, bool power);
