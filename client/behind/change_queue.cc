@@ -87,8 +87,13 @@ bool ChangeQueue::InheritLoss(InodeId directory, InodeId made) {
 }
 
 void ChangeQueue::Fail(const Status& why) {
-  if (failure_.ok() && !changes_.empty()) failure_ = why;
+  if (failure_.ok() && !changes_.empty()) SetFailure(why);
   work_.NotifyAll();
+}
+
+void ChangeQueue::SetFailure(const Status& why) {
+  failure_ = why;
+  failed_ = !why.ok();
 }
 
 Status ChangeQueue::failure() {
@@ -150,7 +155,7 @@ void ChangeQueue::Retire(size_t count) {
     changes_.pop_front();
     NoteProgress();
   }
-  if (changes_.empty()) failure_ = Status::Ok();  // they made it after all
+  if (changes_.empty()) SetFailure(Status::Ok());  // they made it after all
 }
 
 ChangeQueue::Discarded ChangeQueue::BeginDiscard() {
@@ -176,7 +181,7 @@ void ChangeQueue::EndDiscard(const Discarded& discarded, std::vector<std::string
   descriptions.resize(std::min(descriptions.size(), kShownDiscards));
   last_discarded_ = std::move(descriptions);
   taken_ = retired_ = newest();
-  failure_ = Status::Ok();
+  SetFailure(Status::Ok());
   NoteProgress();
 }
 

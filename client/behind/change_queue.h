@@ -5,6 +5,7 @@
 // Thread-safety: any thread. Nobody blocks while holding `mu`, so the session's reader may take it.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -70,6 +71,8 @@ class ChangeQueue {
   // For the sender. The batch is empty after a while without changes, and after Fail.
   std::vector<QueuedChange*> TakeBatch() CAIRN_EXCLUDES(mu);
   Status failure() CAIRN_EXCLUDES(mu);
+  // Takes no lock: the session asks it under its own, which comes after `mu`.
+  bool failed() const { return failed_; }
   void Retire(size_t count) CAIRN_EXCLUDES(mu);
   void NoteProgress() CAIRN_REQUIRES(mu);
   // After Fail, in two steps, so that no caller goes on before the kernel has forgotten the overlay.
@@ -85,6 +88,7 @@ class ChangeQueue {
  private:
   // How many changes from the front may go together now.
   size_t Sendable(int64_t now_ns) CAIRN_REQUIRES(mu);
+  void SetFailure(const Status& why) CAIRN_REQUIRES(mu);
 
   const Clock* const clock_;
   const int64_t timeout_ms_;
@@ -102,6 +106,7 @@ class ChangeQueue {
   uint64_t progress_ CAIRN_GUARDED_BY(mu) = 0;
   int64_t advanced_ns_ CAIRN_GUARDED_BY(mu) = 0;
   Status failure_ CAIRN_GUARDED_BY(mu);
+  std::atomic<bool> failed_ = false;
   Status last_failure_ CAIRN_GUARDED_BY(mu);
   int64_t discarded_ns_ CAIRN_GUARDED_BY(mu) = 0;
   uint64_t discarded_ CAIRN_GUARDED_BY(mu) = 0;

@@ -110,7 +110,7 @@ void ChangeSender::Run() {
 Status ChangeSender::Persist(const std::function<Status()>& attempt) {
   for (bool told = false;; told = true) {
     Status status = attempt();
-    if (!CanPass(status) || !queue_.failure().ok()) return status;
+    if (!CanPass(status) || queue_.failed()) return status;
     if (status.code() == StatusCode::kSequenceGap) continue;
     if (!told) CAIRN_LOG(Warning, "queued changes wait: {}", status.message());
     std::this_thread::sleep_for(kResendPause);
@@ -212,7 +212,7 @@ Status ChangeSender::Attach(QueuedChange& change) {
   }
   const HandlePtr handle = ports_.handles->Find(file.handle);
   const Status written = Persist([&] {
-    const InterruptScope scope([this] { return !queue_.failure().ok(); });
+    const InterruptScope scope([this] { return queue_.failed(); });
     CAIRN_RETURN_IF_ERROR(ports_.session->WaitLeasesValid(kUntilAnsweredMs));
     // The file's own lease may have been recalled. Its directory's keeps others from finding it.
     if (!ports_.leases->Unreturned(change.names.front().first))
@@ -243,7 +243,7 @@ size_t ChangeSender::Confirm(Batch batch, Status* failure) {
     if (change->file) ports_.handles->Find(change->file->handle)->file->data->FlushThen([](bool) {});
   }
   ports_.writes->SendHeld(Sender::kThisThread);
-  const InterruptScope scope([this] { return !queue_.failure().ok(); });
+  const InterruptScope scope([this] { return queue_.failed(); });
   for (size_t i = 0; i < batch.size(); ++i) {
     if (!batch[i]->file) continue;
     const Handle handle = batch[i]->file->handle;
