@@ -37,7 +37,8 @@ class VolumeCluster(Cluster):
                 yield made
 
     def expect(self, condition: Callable[[], object]) -> None:
-        assert wait_until(condition, 150), self.cairn("status") + "".join(
+        patience_s = 450 if "CAIRN_SANITIZED_TESTS" in os.environ else 150
+        assert wait_until(condition, patience_s), self.cairn("status") + "".join(
             self.cairn("chunk", "explain", f"/v/{name}") for name in self.files)
 
     # Files

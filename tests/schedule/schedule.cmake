@@ -112,11 +112,12 @@ endif()
 
 # Under scripts/sanitize.
 if(DEFINED ENV{CAIRN_SANITIZED_TESTS})
-  set_tests_properties(library_test posix_cairn_test store_test PROPERTIES TIMEOUT 2400)
+  list(TRANSFORM rows REPLACE ".* " "" OUTPUT_VARIABLE tests)
+  set_tests_properties(${tests} PROPERTIES TIMEOUT 2400)
   # Each of its changes is passed up 3,000 directories, which takes a sanitized master half an hour.
   sample(posix_cairn_test GTEST_FILTER -*.ThereIsNoLimitToTheDepth)
 else()
   sample(accident_old_metadata_test GTEST_FILTER *.AMasterOnAnOldCopy*)
   sample(posix_cairn_test GTEST_FILTER -*.ManyEntries)
-  sample(store_test GTEST_FILTER -*GiveAllSpaceBack/1:*GiveAllSpaceBack/2:*GiveAllSpaceBack/3)
 endif()
+sample(store_test GTEST_FILTER -*GiveAllSpaceBack/1:*GiveAllSpaceBack/2:*GiveAllSpaceBack/3)
