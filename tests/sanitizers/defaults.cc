@@ -41,6 +41,8 @@ const char* __tsan_default_suppressions() {
       "race:closedir$\n"
       "race:httplib::Server::listen_internal\n"  // likewise its accept
       "race:socketpair$\n"  // and whoever gets the number of a GrpcBridge's socket after gRPC has closed it
+      // Nor does it see the locks of a thread that is cancelled in read(), as libfuse's are at its end.
+      "race:cairn::fuse::WriteOrder::Reader::~Reader\n"
       "race:cairn::ReplaceFile\n"  // nor does it know mkostemp
       "race:open64$\n"  // the symbol is __interceptor_open64
       // RocksDB's IncBackgroundThreadsIfNeeded unlocks by a tail call, so the unlock seems ours while its lock is ignored above.
