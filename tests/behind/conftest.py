@@ -6,8 +6,8 @@ from queue_site import QueueSite
 def begin(start):
     sites = []
 
-    def begun(*options):
-        site = start(3, "--open", "--master-flag=--session-lease-ms=2000", *options, kind=QueueSite)
+    def begun(*options, lease_ms=2000):
+        site = start(3, "--open", f"--master-flag=--session-lease-ms={lease_ms}", *options, kind=QueueSite)
         site.policy("trash=0")
         site.mount_fast()
         sites.append(site)

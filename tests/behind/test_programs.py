@@ -189,7 +189,8 @@ def test_a_host_with_one_volume_queues_in_directories_that_are_queued_too(start,
 
 
 def test_files_that_need_more_than_their_first_quota_grant_pass_a_failover(begin):
-    site = begin("--masters=3")
+    # A mount reconnects if a renewal waits for 40 % of the lease, and here one waits behind a full batch.
+    site = begin("--masters=3", lease_ms=10_000)
     site.cairn("volume", "set", "v", "--quota", "1500M")
     folder = site.leased_folder("d")
     for number in range(600):
