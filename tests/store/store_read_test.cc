@@ -14,6 +14,9 @@
 namespace cairn::chunkserver {
 namespace {
 
+// The kernel may drop clean pages at any moment, even between two calls.
+constexpr int kCacheTrials = 3;
+
 class StoreReadTest : public StoreFixture {
  protected:
   const ChunkId chunk_{42};
@@ -84,14 +87,18 @@ TEST_F(StoreReadTest, WhatIsReadAgainAndAgainIsKeptInMemory) {
   ASSERT_TRUE(Write(chunk_, 0, data).ok());
   if (!CacheCanBeAsked())
     GTEST_SKIP() << "the file system of " << directory_ << " does not tell what is in memory";
-  DropCaches();
-  for (int i = 0; i < 3; ++i) {
-    EXPECT_FALSE(TryRead(Request(0, 1 << 20)).has_value()) << i;
-    const auto read = store_->Read(Request(0, 1 << 20), false);
-    ASSERT_TRUE(read.ok()) << read.status().ToString();
-    EXPECT_TRUE(Holds(*read, data));
+  std::optional<Result<ReadData>> read;
+  for (int trial = 0; trial < kCacheTrials && !read; ++trial) {
+    Reopen();  // forgets the earlier reads
+    DropCaches();
+    for (int i = 0; i < 3; ++i) {
+      EXPECT_FALSE(TryRead(Request(0, 1 << 20)).has_value()) << i;
+      const auto from_disk = store_->Read(Request(0, 1 << 20), false);
+      ASSERT_TRUE(from_disk.ok()) << from_disk.status().ToString();
+      EXPECT_TRUE(Holds(*from_disk, data));
+    }
+    read = TryRead(Request(0, 1 << 20));
   }
-  const auto read = TryRead(Request(0, 1 << 20));
   ASSERT_TRUE(read.has_value()) << "the third read from disk fills the page cache";
   ASSERT_TRUE(read->ok());
   EXPECT_TRUE(Holds(**read, data));
@@ -202,8 +209,11 @@ TEST_F(StoreReadTest, AChunkThatWasWrittenAtRandomIsReadPieceByPiece) {
   ASSERT_TRUE(store_->Seal(chunk_, stamp, nullptr).ok());
   for (uint64_t i = 0; i < 100; ++i) {
     const uint64_t offset = i * 7919 % (blocks - 2) * kBlockBytes;
-    ASSERT_TRUE(store_->Read(Request(offset, 2 * kBlockBytes), false).ok());  // the kernel may have dropped these pages
-    const auto read = TryRead(Request(offset, 2 * kBlockBytes));
+    std::optional<Result<ReadData>> read;
+    for (int trial = 0; trial < kCacheTrials && !read; ++trial) {
+      ASSERT_TRUE(store_->Read(Request(offset, 2 * kBlockBytes), false).ok());
+      read = TryRead(Request(offset, 2 * kBlockBytes));
+    }
     ASSERT_TRUE(read && read->ok()) << i;
     EXPECT_TRUE(std::equal((*read)->data.bytes.begin(), (*read)->data.bytes.end(), expected.begin() + static_cast<ptrdiff_t>(offset)));
   }
