@@ -5,7 +5,7 @@ import subprocess
 from functools import partial
 
 from fleet import together
-from setting_up import (INIT, ask, await_settled, each_unit, etcdctl, footprint, invite,
+from setting_up import (INIT, TIMERS, ask, await_settled, each_unit, etcdctl, footprint, invite,
                         killed_at_every_step, masters_in, require_files, require_refusal, set_up_cluster,
                         verifying_load, write_files)
 
@@ -42,6 +42,7 @@ def test_the_leaders_machine_moves_under_load(story):
 
 def test_a_wrong_address_changes_nothing(story):
     m1, m2, m3, c1 = story.named("m1 m2 m3 c1")
+    m1.run(f"systemctl stop {TIMERS} cairn-sync.service")  # it also writes machine.json
     before = footprint(m1, "/etc/cairn/*.conf /etc/cairn/machine.json")
     require_refusal(m1, f"{MOVE} --address 10.86.0.77", "not an address of this machine")
     require_refusal(m1, f"{MOVE} --address 127.0.0.1", "cannot reach")
@@ -50,6 +51,7 @@ def test_a_wrong_address_changes_nothing(story):
     require_refusal(m1, f"{MOVE} --address {m2.port.address} --master {m3.port.host}", "m2.* has the address")
     m1.run("ip link delete spare")
     assert footprint(m1, "/etc/cairn/*.conf /etc/cairn/machine.json") == before
+    m1.run(f"systemctl start {TIMERS}")
     await_settled(m1, m2, m3)
 
 
