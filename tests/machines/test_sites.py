@@ -10,8 +10,10 @@ def test_no_temporary_address_is_recorded(fleet):
     fleet.ipv6 = True
     m1, m2 = fleet.server("m1", disks=0), fleet.server("m2")
     for each in m1, m2:
-        each.run(f"""cd /proc/sys/net/ipv6/conf/eth0; echo 0 > accept_dad; echo 2 > use_tempaddr
-            ip address change {each.port.address}/64 dev eth0 mngtmpaddr nodad
+        # A container's own /proc/sys is read-only.
+        run("nsenter", f"--net={each.port.namespace}", "sh", "-ec",
+            "cd /proc/sys/net/ipv6/conf/eth0; echo 0 > accept_dad; echo 2 > use_tempaddr")
+        each.run(f"""ip address change {each.port.address}/64 dev eth0 mngtmpaddr nodad
             ip -6 route add default via fd86::ff""")
         each.wait("ip -6 address show temporary -tentative | grep inet6")
     m1.run("cairn machine init")
