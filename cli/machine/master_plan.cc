@@ -130,6 +130,11 @@ class MasterPlanner {
         !std::ranges::equal(view_.masters(), after.masters(), same))
       return {kWait, "the other machines' steps"};
     if (survey_->members.ok()) return (this->*decide)();
+    if (!view_.replicated() && facts_.phase == EtcdPhase::kSealed && !facts_.has_etcd_data) {
+      return {kBlocked,
+              "the other etcd members: this one has lost its data; if a second one has too, run `cairn "
+              "machine leave` and join again"};
+    }
     return {kBlocked, fmt::format("etcd on the masters' machines, at TCP ports {} and {} ({})",
                                   identity::kMachineEtcdPeerPort, identity::kMachineEtcdPort,
                                   survey_->members.status().message())};
@@ -307,8 +312,11 @@ class MasterPlanner {
     }
     const std::string wanted = Endpoints([](const Machine&) { return true; });
     const auto votes = [](const Machine* each) { return each->report().votes(); };
-    if (wanted == facts_.endpoints || !leaving_.empty() || !std::ranges::all_of(staying_, votes)) return {};
-    if (!running || staying_.size() == 1) return {.kind = kWriteEndpoints, .value = wanted};
+    const bool reported = wanted == facts_.endpoints;
+    if ((reported && !facts_.rewriting) || !leaving_.empty() || !std::ranges::all_of(staying_, votes))
+      return {};
+    // After the report, it has no turn to restart: the others take this machine for done.
+    if (reported || !running || staying_.size() == 1) return {.kind = kWriteEndpoints, .value = wanted};
     for (const Machine* other : staying_) {
       const bool goes_first = other->name() < self_.name() && other->report().etcd_endpoints() != wanted;
       if (goes_first || !CanLead(*other)) return {};

@@ -35,6 +35,7 @@ struct MasterFacts {
   UnitState master = UnitState::kStopped;
   bool master_has_etcd = false;  // in master.conf
   bool converting = false;       // kConvert was begun
+  bool rewriting = false;        // master.conf may have other endpoints than the report
   bool awaits_founders = false;  // a person waits to hear that failover works
   bool votes = false;            // as in MachineReport
   std::string endpoints;         // likewise

@@ -32,6 +32,7 @@ constexpr char kEtcdMemberFolder[] = "/var/lib/cairn-etcd/member";  // its paren
 // Stored in MachineState.pending: do not change the texts.
 constexpr char kConversionMark[] = "etcd-conversion";
 constexpr char kNewStandbyMark[] = "etcd-new-standby";
+constexpr char kEndpointsMark[] = "etcd-endpoints";
 constexpr char kLapsedCertificateMark[] = "etcd-lapsed-certificate";
 constexpr char kNewAuthorityMark[] = "etcd-new-authority";
 constexpr std::array<std::pair<EtcdPhase, const char*>, 4> kEtcdPhaseMarks{
@@ -168,6 +169,7 @@ class MasterRole {
     MasterFacts facts{.phase = EtcdPhaseOf(changes_),
                       .founding = changes_.state().etcd_founding(),
                       .converting = changes_.Pending(kConversionMark),
+                      .rewriting = changes_.Pending(kEndpointsMark),
                       .awaits_founders = changes_.by_command() && changes_.Pending(kNewStandbyMark),
                       .votes = report().votes(),
                       .endpoints = report().etcd_endpoints()};
@@ -350,6 +352,7 @@ class MasterRole {
   }
 
   Status ChangeEndpoints(const MasterStep& step) {
+    CAIRN_RETURN_IF_ERROR(changes_.Begin(kEndpointsMark));
     CAIRN_RETURN_IF_ERROR(ConfigureMaster(step.value));
     CAIRN_ASSIGN_OR_RETURN(const auto present, changes_.Configured(kMasterConf, "etcd"));
     if (step.kind == kWriteEndpoints) {
@@ -358,7 +361,8 @@ class MasterRole {
       CAIRN_RETURN_IF_ERROR(changes_.Restart(kMasterService));
     }
     // Also if the administrator's own list stays, or the other masters would wait for this one for ever.
-    return SaveVoting(step.value);
+    CAIRN_RETURN_IF_ERROR(SaveVoting(step.value));
+    return changes_.Finish(kEndpointsMark);
   }
 
   MachineChanges& changes_;

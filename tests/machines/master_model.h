@@ -268,15 +268,17 @@ struct World {
     const auto start = [&] { StartMaster(node); };
     const auto save = [&, endpoints] { facts.votes = true, facts.endpoints = endpoints; };
     const auto converted = [&] { facts.converting = false; };
+    const auto rewrite = [&, configure] { facts.rewriting = true, configure(); };
+    const auto rewritten = [&, save] { save(), facts.rewriting = false; };
     switch (step.kind) {
       case kConvert:
         return {[&] { facts.converting = true; }, configure, start};
       case kStartMaster:
         return {configure, converted, start, save};
       case kRestartMaster:
-        return {configure, start, save};
+        return {rewrite, start, rewritten};
       case kWriteEndpoints:
-        return {configure, save};
+        return {rewrite, rewritten};
       case kResumeVoting:
         return {[&] { facts.votes = true; }};
       case kDetachMaster:

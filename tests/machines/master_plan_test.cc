@@ -237,8 +237,13 @@ class MachinesRun : World {
   // Does what the messages ask for.
   void Administer() {
     ++faults;
+    const auto emptied = [](const Node& node) {
+      return node.member() && node.last.text.contains("if a second one has too");
+    };
+    const bool founding_failed = std::ranges::count_if(nodes, emptied) > 1;
     for (Node& node : nodes) {
       if (node.lost || single_by_choice || (!replicated && node.facts.master_has_etcd)) Remove(node);
+      if (founding_failed && emptied(node)) Remove(node);
     }
     if (Members() < 3 && Serves()) Enrol();
   }
@@ -272,6 +277,14 @@ TEST(MasterPlanTest, MachinesSettleOnOneClusterAndKeepItsQuorum) {
     steps.insert(run.steps().begin(), run.steps().end());
   }
   EXPECT_EQ(std::ssize(steps), MasterStep::kStopMaster + 1) << "some kind of step was never taken";
+}
+
+TEST(MasterPlanTest, EndpointsAreCorrectedIfTheMembersChangeBackAfterAKill) {
+  EXPECT_EQ(MachinesRun(2622, Canary::kNone).Run(), "");
+}
+
+TEST(MasterPlanTest, TheAdviceHelpsIfTwoFoundersLoseTheirData) {
+  EXPECT_EQ(MachinesRun(6787, Canary::kNone).Run(), "");
 }
 
 TEST(MasterPlanTest, TheModelCatchesEachCanary) {
