@@ -95,7 +95,7 @@ class Machine:
 
     def attempt(self, script):
         print(time.strftime("%T"), f"{self.name}# {script:.100}")
-        return attempt(*self.command(script))
+        return attempt(*self.command(script), patience=2)  # `cairn machine` waits for up to 5 minutes
 
     def run(self, script):
         result = self.attempt(script)

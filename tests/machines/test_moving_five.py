@@ -8,7 +8,7 @@ from setting_up import INIT, ask, await_settled, invite
 
 def move(server, servers):
     masters = ",".join(each.port.host for each in servers)
-    print(server.run(f"cairn machine move --address {server.port.host} --master {masters} --timeout 100"))
+    print(server.run(f"cairn machine move --address {server.port.host} --master {masters}"))
 
 
 def require_moved(servers, path):
