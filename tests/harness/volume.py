@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Self
 
-from .checks import wait_until
+from .checks import wait_for, wait_until
 from .cluster import Cluster
-from .commands import Result, run
+from .commands import Result, attempt, run
 from .files import MIB, write_at
 from .isolation import tmpfs
 
@@ -115,8 +115,11 @@ class VolumeCluster(Cluster):
             self.leave_free(server, 8 * MIB, name)
 
     def leave_free(self, server: str, size: int, name: str = "filler") -> None:
-        room = shutil.disk_usage(self.data(server)).free - size
-        run("fallocate", f"--length={room}", self.data(server) / name)
+        def filled() -> bool:  # fails if the server takes space between the two steps
+            room = shutil.disk_usage(self.data(server)).free - size
+            return attempt("fallocate", f"--length={room}", self.data(server) / name).returncode == 0
+
+        wait_for(f"the disk of {server} to fill", filled)
 
     def used(self, key: str = "used_bytes") -> dict[str, int]:
         servers = self.json("status")["servers"]
