@@ -36,9 +36,13 @@ def test_known_damage_counts_for_maintenance_and_losses(start):
     site.takes_at_most(1.6)
     bad, other, _ = site.servers_of("a")
     site.leave_free(bad, MIB)
-    site.rot(bad, "a", 0)
-    site.check()
-    site.expect(lambda: "corrupt" in site.cairn("chunk", "explain", "/v/a"))
+
+    def damage_is_known():
+        site.rot(bad, "a", 0)
+        site.check()
+        return "corrupt" in site.cairn("chunk", "explain", "/v/a")
+
+    site.expect(damage_is_known)
     site.require_refusal("could not be read", "server", "maintenance", other, "--for=1h")
     site.kill(other)
     cairn = site.command()
@@ -49,10 +53,14 @@ def test_a_block_that_is_bad_in_too_many_fragments_stays_a_loss(start):
     site = start(6)
     site.store("a", size=4 * MIB)
     site.cool()
-    for position, server in enumerate(site.servers_of("a")[:3]):
-        site.rot(server, "a", position << 16)
     cairn = site.command()
-    assert attempt(*cairn, "cat", "/v/a").returncode != 0
+
+    def reading_fails():
+        for position, server in enumerate(site.servers_of("a")[:3]):
+            site.rot(server, "a", position << 16)
+        return attempt(*cairn, "cat", "/v/a").returncode != 0
+
+    site.expect(reading_fails)
     site.expect(lambda: site.json("status")["chunks_damaged"] == "1")
     assert all("/v/a" in attempt(*cairn, "loss", "list").stdout for _ in range(10))
 

@@ -134,7 +134,11 @@ class VolumeCluster(Cluster):
     # Accidents
 
     def rot(self, disk: str, name: str, offset: int) -> None:
-        """Damages the file's bytes at `offset`, wherever the disk has them."""
+        """Damages the file's bytes at `offset`, wherever the disk has them.
+
+        A compaction that has read them already writes them again intact. Where a running server has
+        dead space, as after cooling, repeat this until the damage shows.
+        """
         for path in self.data(disk).rglob("*.seg"):
             with contextlib.suppress(FileNotFoundError), open(path, "r+b") as file:
                 for found in re.finditer(re.escape(self.files[name][offset:offset + 32]), file.read()):
