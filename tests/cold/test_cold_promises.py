@@ -1,6 +1,7 @@
 """What holds for replicas holds for fragments: racks, damage, volumes' limits, and others' room."""
 
 import shutil
+import subprocess
 
 import pytest
 from harness import MIB, attempt
@@ -58,7 +59,10 @@ def test_a_block_that_is_bad_in_too_many_fragments_stays_a_loss(start):
     def reading_fails():
         for position, server in enumerate(site.servers_of("a")[:3]):
             site.rot(server, "a", position << 16)
-        return attempt(*cairn, "cat", "/v/a").returncode != 0
+        read = subprocess.run([*cairn, "cat", "/v/a"], capture_output=True, timeout=150)
+        intact = read.stdout == site.files["a"]
+        assert read.returncode != 0 or intact
+        return read.returncode != 0
 
     site.expect(reading_fails)
     site.expect(lambda: site.json("status")["chunks_damaged"] == "1")
