@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "tests/sim/service/cells.h"
 
@@ -266,8 +267,15 @@ void QueueUser::JudgeLook(const Burst& burst, const Look& look, size_t least, si
     if (burst.calls[i].began < look.ended && i <= most) to = i;
   }
   const std::string subject = fmt::format("{}{}, as {} saw it", burst.name, look.path, look.by);
-  bool explained = false;
-  for (size_t i = from; i <= to; ++i) explained |= NodeAt(burst.calls[i].after, look.path) == look.node;
+  // As with stat(2) on ext4, the name is resolved first, and the mode may be one that the inode got later
+  // within the call, under another name.
+  bool named = false, explained = false;
+  for (size_t i = from; i <= to; ++i) {
+    const Tree& tree = burst.calls[i].after;
+    const Node node = NodeAt(tree, look.path);
+    named |= node.inode == look.node.inode;
+    explained |= node == look.node || (named && std::ranges::contains(std::views::values(tree), look.node));
+  }
   if (!explained)
     site_.Require(subject, fmt::format("inode {} with mode {:o} fits none of the changes {} to {}",
                                        look.node.inode.value(), look.node.mode, from, to));
