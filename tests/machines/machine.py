@@ -211,6 +211,11 @@ class Namespaces(Machine):
     def copy(self, folder, *files):
         run("install", "-D", "-t", self.root / folder, *files)
 
+    def copy_runtime(self, binaries):
+        """Programs that were not installed look for the compiler's libstdc++ in their build directory."""
+        for library in binaries.absolute().parent.glob("lib/cairn/*"):
+            self.copy(library.parent.relative_to("/"), library)
+
     def boot(self):
         self.launch("bash", "nsenter", f"--net={self.port.plug()}", *ENVIRONMENT, "unshare", "--mount",
                     "--uts", "--pid", "--kill-child", "sh", "-ec", self.BOOT, self.root,
@@ -223,6 +228,7 @@ class Namespaces(Machine):
     def install(self, binaries, parts=("common", "server", "client")):
         """Does with a directory of programs what the packages would."""
         units = SCRIPTS / "systemd"
+        self.copy_runtime(binaries)
         self.copy("usr/bin", binaries / "cairn", binaries / "cairn-mount")
         self.copy("usr/sbin", *SCRIPTS.glob("*mount.fuse.cairn"))
         for unit in units.glob("cairn-*" if "server" in parts else "cairn-sync*"):
@@ -242,6 +248,7 @@ class Namespaces(Machine):
             self.run("/root/postinst configure")
 
     def upgrade(self, binaries, downgrade=False):
+        self.copy_runtime(binaries)
         self.copy("usr/bin", *(binaries / each.name for each in self.root.glob("usr/bin/cairn*")))
 
     def log(self, unit):
